@@ -29,7 +29,7 @@ export type {
 export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
 export type { AclAdmin, AclQuery, AclSpec, QuotaAdmin, UserAdmin } from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
-export type { CallLimits } from './admin/admin-calls.ts';
+export type { RequestOptions } from './admin/admin-calls.ts';
 export type { BlockedLeadership, BlockedReplica } from './admin/blockers.ts';
 export type {
   AddVoterOptions,

@@ -1,6 +1,6 @@
 /** Connects a restore to the cluster that it rebuilds, through a client. */
 
-import type { CallLimits } from '../../client/admin/admin-calls.ts';
+import type { RequestOptions } from '../../client/admin/admin-calls.ts';
 import type { ClusterInfo } from '../../client/admin/cluster-admin.ts';
 import type { Client } from '../../client/client.ts';
 import { GroupCoordinatorClient } from '../../client/consumer/group-coordinator-client.ts';
@@ -29,7 +29,7 @@ const aclsPerRequest = 500;
 export class ClientRestoreTarget implements RestoreTarget {
   readonly machineCount: number;
   readonly #client: Client;
-  readonly #limits: Required<CallLimits>;
+  readonly #limits: Required<RequestOptions>;
 
   constructor(client: Client, cluster: ClusterInfo, signal: AbortSignal) {
     this.machineCount = new Set(cluster.brokers.map(({ node, machine }) => machine ?? node)).size;

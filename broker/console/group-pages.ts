@@ -1,6 +1,6 @@
 /** Reads consumer groups, with their members and lag, for the web console. */
 
-import type { CallLimits, Client, GroupInfo } from '../../client/index.ts';
+import type { Client, GroupInfo, RequestOptions } from '../../client/index.ts';
 import type { GroupsResponse, GroupView } from '../../proto/console/messages.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -99,7 +99,7 @@ function countRows(groups: readonly (GroupInfo | undefined)[]): number {
 async function describe(
   client: Client,
   group: string,
-  options: CallLimits,
+  options: RequestOptions,
 ): Promise<GroupInfo | undefined> {
   try {
     return await client.groups.describe(group, options);

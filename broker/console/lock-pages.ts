@@ -1,6 +1,6 @@
 /** The web console's operations on locks. */
 
-import type { CallLimits, Client, LockInfo } from '../../client/index.ts';
+import type { Client, LockInfo, RequestOptions } from '../../client/index.ts';
 import type { LocksResponse, LockView } from '../../proto/console/messages.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RequestFields } from './request-fields.ts';
@@ -11,7 +11,7 @@ const maxLocks = 500;
 export async function listLocks(
   { locks }: Client,
   fields: RequestFields,
-  limits: CallLimits,
+  limits: RequestOptions,
 ): Promise<LocksResponse> {
   const filter = (fields.text('filter') ?? '').toLowerCase();
   const matches = (await locks.list(limits)).filter(({ name }) =>
@@ -26,7 +26,7 @@ export async function listLocks(
 export async function describeLock(
   { locks }: Client,
   fields: RequestFields,
-  limits: CallLimits,
+  limits: RequestOptions,
 ): Promise<LockView> {
   const lock = await locks.describe(fields.required('name'), limits);
   return { holder: holderView(lock), waiters: lock.waiters };
@@ -35,7 +35,7 @@ export async function describeLock(
 export async function releaseLock(
   { locks }: Client,
   fields: RequestFields,
-  limits: CallLimits,
+  limits: RequestOptions,
 ): Promise<void> {
   const token = fields.required('token');
   if (!/^\d{1,20}$/.test(token))

@@ -3,7 +3,7 @@
  * the user's token, so the brokers authorize and validate it like any other request.
  */
 
-import type { CallLimits, Client, ProducerRecord } from '../../client/index.ts';
+import type { Client, ProducerRecord, RequestOptions } from '../../client/index.ts';
 import type { AclsResponse, ResetStepView, WrittenView } from '../../proto/console/messages.ts';
 import {
   type Acl,
@@ -27,7 +27,7 @@ import { listTransactions } from './transaction-pages.ts';
 export type Operation = (
   client: Client,
   fields: RequestFields,
-  limits: Required<CallLimits>,
+  limits: Required<RequestOptions>,
 ) => Promise<unknown>;
 
 export const queries: Readonly<Record<string, Operation>> = {
@@ -162,7 +162,7 @@ function resetGroup(dryRun: boolean): Operation {
 
 async function produce(
   client: Client,
-  { timeoutMs, signal }: Required<CallLimits>,
+  { timeoutMs, signal }: Required<RequestOptions>,
   record: ProducerRecord,
 ): Promise<WrittenView> {
   const producer = client.producer({ deliveryTimeoutMs: timeoutMs, closeTimeoutMs: 1 });
@@ -178,7 +178,7 @@ async function produce(
 async function sendBack(
   client: Client,
   fields: RequestFields,
-  limits: Required<CallLimits>,
+  limits: Required<RequestOptions>,
 ): Promise<WrittenView> {
   const letter = await readRecord(client, fields, limits.signal);
   const headers = letter.headers(maxDecodedHeaders);

@@ -1,6 +1,6 @@
 /** The web console's queries about queues. */
 
-import type { CallLimits, Client } from '../../client/index.ts';
+import type { Client, RequestOptions } from '../../client/index.ts';
 import type { QueueRow, QueuesResponse, QueueView } from '../../proto/console/messages.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { RequestFields } from './request-fields.ts';
@@ -14,7 +14,7 @@ const describeTimeoutMs = 1_500;
 export async function listQueues(
   { admin }: Client,
   fields: RequestFields,
-  limits: CallLimits,
+  limits: RequestOptions,
 ): Promise<QueuesResponse> {
   const filter = fields.text('filter').toLowerCase();
   const matches = (await admin.listQueues(limits)).filter(({ name }) =>

@@ -1,6 +1,6 @@
 /** The web console's list of transactions. */
 
-import type { CallLimits, Client } from '../../client/index.ts';
+import type { Client, RequestOptions } from '../../client/index.ts';
 import type { TransactionRow, TransactionsResponse } from '../../proto/console/messages.ts';
 import type { RequestFields } from './request-fields.ts';
 
@@ -11,7 +11,7 @@ const maxTransactions = 500;
 export async function listTransactions(
   { transactions }: Client,
   fields: RequestFields,
-  limits: CallLimits,
+  limits: RequestOptions,
 ): Promise<TransactionsResponse> {
   const filter = (fields.text('filter') ?? '').toLowerCase();
   const rank = ({ startedAtMs }: TransactionRow) => startedAtMs ?? Number.MAX_SAFE_INTEGER;

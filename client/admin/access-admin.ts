@@ -23,7 +23,7 @@ import {
   validateOptions,
 } from '../validation.ts';
 import type { AdminCalls } from './admin-calls.ts';
-import { type CallLimits } from './admin-calls.ts';
+import { type RequestOptions } from './admin-calls.ts';
 
 /**
  * Describes ACLs for one principal: either `operations` on exactly one resource, or a `role`. A name
@@ -71,48 +71,52 @@ export interface AclQuery {
  */
 export interface AclAdmin {
   /** Allows operations, unless another ACL denies them. */
-  grant(specs: AclSpec | readonly AclSpec[], limits?: CallLimits): Promise<number>;
+  grant(specs: AclSpec | readonly AclSpec[], options?: RequestOptions): Promise<number>;
   /** Forbids operations, whatever other ACLs and roles allow. */
-  deny(specs: AclSpec | readonly AclSpec[], limits?: CallLimits): Promise<number>;
+  deny(specs: AclSpec | readonly AclSpec[], options?: RequestOptions): Promise<number>;
   /** Undoes `grant` with the same arguments. Broader grants and all denials remain. */
-  revoke(specs: AclSpec | readonly AclSpec[], limits?: CallLimits): Promise<number>;
+  revoke(specs: AclSpec | readonly AclSpec[], options?: RequestOptions): Promise<number>;
   /** Adds and removes exact entries, such as those from `list`. Use it to lift a denial. */
   alter(
     changes: { readonly add?: readonly Acl[]; readonly remove?: readonly Acl[] },
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<number>;
   /** Lists ACLs, sorted by principal and resource. */
-  list(query?: AclQuery, limits?: CallLimits): Promise<readonly Acl[]>;
+  list(query?: AclQuery, options?: RequestOptions): Promise<readonly Acl[]>;
   /** False if the responding broker does not require authentication, and so allows everything. */
-  areEnforced(limits?: CallLimits): Promise<boolean>;
+  areEnforced(options?: RequestOptions): Promise<boolean>;
 }
 
 /** Users that sign in with a password, available as `client.admin.users`. */
 export interface UserAdmin {
   /** Creates a user or changes its password. Only salted hashes of the password leave this process. */
-  set(name: string, credentials: { readonly password: string }, limits?: CallLimits): Promise<void>;
+  set(
+    name: string,
+    credentials: { readonly password: string },
+    options?: RequestOptions,
+  ): Promise<void>;
   /**
    * Deletes a user. Its ACLs and quota remain, and apply to a later user of the same name.
    *
    * @throws `UNKNOWN_USER` if the user does not exist.
    */
-  delete(name: string, limits?: CallLimits): Promise<void>;
+  delete(name: string, options?: RequestOptions): Promise<void>;
   /** Lists the users, sorted by name. The super-user and the tokens file are not included. */
-  list(limits?: CallLimits): Promise<readonly UserInfo[]>;
+  list(options?: RequestOptions): Promise<readonly UserInfo[]>;
 }
 
 /** Limits per principal and broker, available as `client.admin.quotas`. */
 export interface QuotaAdmin {
   /** Changes the given limits of `User:NAME`, or the defaults with `User:*`. A limit of 0 is removed. */
-  set(principal: string, quota: QuotaLimits, limits?: CallLimits): Promise<void>;
+  set(principal: string, quota: QuotaLimits, options?: RequestOptions): Promise<void>;
   /** Removes all limits of a principal, so that the defaults apply to it. */
-  delete(principal: string, limits?: CallLimits): Promise<void>;
+  delete(principal: string, options?: RequestOptions): Promise<void>;
   /** Lists the quotas, sorted by principal. */
-  list(limits?: CallLimits): Promise<readonly Quota[]>;
+  list(options?: RequestOptions): Promise<readonly Quota[]>;
 }
 
 export function createAclAdmin(calls: AdminCalls): AclAdmin {
-  const alter: AclAdmin['alter'] = async (changes, limits) => {
+  const alter: AclAdmin['alter'] = async (changes, options) => {
     rejectUnknownOptions(
       validateOptions(changes, 'changes'),
       { add: true, remove: true },
@@ -120,54 +124,58 @@ export function createAclAdmin(calls: AdminCalls): AclAdmin {
     );
     const { add = [], remove = [] } = changes;
     const request = { requestId: calls.requestId(), add, remove };
-    return (await calls.change(adminService.alterAcls, request, limits)).changed;
+    return (await calls.change(adminService.alterAcls, request, options)).changed;
   };
   return {
     alter,
-    grant: async (specs, limits) => alter({ add: expandAcls(specs, 'allow') }, limits),
-    deny: async (specs, limits) => alter({ add: expandAcls(specs, 'deny') }, limits),
-    revoke: async (specs, limits) => alter({ remove: expandAcls(specs, 'allow') }, limits),
-    async list(query = {}, limits = {}) {
+    grant: async (specs, options) => alter({ add: expandAcls(specs, 'allow') }, options),
+    deny: async (specs, options) => alter({ add: expandAcls(specs, 'deny') }, options),
+    revoke: async (specs, options) => alter({ remove: expandAcls(specs, 'allow') }, options),
+    async list(query = {}, options = {}) {
       rejectUnknownOptions(
         validateOptions(query, 'query'),
         { principal: true, resourceType: true, appliesTo: true },
         'query',
       );
       // The controllers have validated the entries.
-      return (await calls.call(adminService.listAcls, query, limits)).acls as readonly Acl[];
+      return (await calls.call(adminService.listAcls, query, options)).acls as readonly Acl[];
     },
-    areEnforced: async (limits) =>
-      (await calls.call(adminService.listAcls, { principal: '' }, limits)).isEnforced,
+    areEnforced: async (options) =>
+      (await calls.call(adminService.listAcls, { principal: '' }, options)).isEnforced,
   };
 }
 
 export function createUserAdmin(calls: AdminCalls): UserAdmin {
   const alter = async (
     change: Omit<AlterUserRequest, 'requestId'>,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<void> => {
     validateText(change.name, 'user name');
-    await calls.change(adminService.alterUser, { ...change, requestId: calls.requestId() }, limits);
+    await calls.change(
+      adminService.alterUser,
+      { ...change, requestId: calls.requestId() },
+      options,
+    );
   };
   return {
-    async set(name, credentials, limits) {
+    async set(name, credentials, options) {
       // Not `validateOptions`, whose error would quote a password that was passed by itself.
       const { password } = { ...credentials };
       await alter(
         { name, set: await credentialsForPassword(validateText(password, 'password')), remove: [] },
-        limits,
+        options,
       );
     },
-    delete: (name, limits) =>
-      alter({ name, set: [], remove: Object.keys(scramMechanisms) }, limits),
-    list: async (limits) => (await calls.call(adminService.listUsers, {}, limits)).users,
+    delete: (name, options) =>
+      alter({ name, set: [], remove: Object.keys(scramMechanisms) }, options),
+    list: async (options) => (await calls.call(adminService.listUsers, {}, options)).users,
   };
 }
 
 const noLimits = { produceBytesPerSecond: 0, fetchBytesPerSecond: 0, connections: 0 };
 
 export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
-  const set: QuotaAdmin['set'] = async (principal, quota, limits) => {
+  const set: QuotaAdmin['set'] = async (principal, quota, options) => {
     validateText(principal, 'principal');
     rejectUnknownOptions(validateOptions(quota, 'quota'), noLimits, 'quota');
     for (const name of quotaLimitNames) {
@@ -178,13 +186,13 @@ export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
     await calls.change(
       adminService.alterQuota,
       { ...quota, principal, requestId: calls.requestId(), validateOnly: false },
-      limits,
+      options,
     );
   };
   return {
     set,
-    delete: (principal, limits) => set(principal, noLimits, limits),
-    list: async (limits) => (await calls.call(adminService.listQuotas, {}, limits)).quotas,
+    delete: (principal, options) => set(principal, noLimits, options),
+    list: async (options) => (await calls.call(adminService.listQuotas, {}, options)).quotas,
   };
 }
 

@@ -20,7 +20,7 @@ import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import { validateOptions } from '../validation.ts';
 
 /** Timeout and cancellation options for admin calls. */
-export interface CallLimits {
+export interface RequestOptions {
   /**
    * Timeout in milliseconds, including retries.
    *
@@ -68,14 +68,14 @@ export class AdminCalls {
   async call<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: Request,
-    limits: CallLimits = {},
+    options: RequestOptions = {},
     resolveTarget?: () => string,
   ): Promise<Response> {
     const { clock, random } = this.#machine;
-    const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
+    const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'options');
     const startedMs = clock.now();
     const deadlineMs = startedMs + timeoutMs;
-    const { signal } = limits;
+    const { signal } = options;
     const isTargeted = resolveTarget !== undefined;
     let address: string | undefined;
     let lastError: HighwaterError | undefined;
@@ -116,11 +116,11 @@ export class AdminCalls {
   async change<Request, Response extends { readonly revision: Revision }>(
     method: UnaryMethod<Request, Response>,
     request: Request,
-    limits: CallLimits = {},
+    options: RequestOptions = {},
   ): Promise<Response> {
-    const response = await this.call(method, request, limits);
+    const response = await this.call(method, request, options);
     try {
-      await this.awaitRevision(response.revision, metadataWaitMs, limits.signal);
+      await this.awaitRevision(response.revision, metadataWaitMs, options.signal);
     } catch (caught) {
       throw asMaybeWritten(HighwaterError.from(caught));
     }
@@ -128,13 +128,13 @@ export class AdminCalls {
   }
 
   /** Brings this client's metadata up to the latest committed revision. */
-  async catchUp(limits: CallLimits = {}): Promise<void> {
+  async catchUp(options: RequestOptions = {}): Promise<void> {
     const { revision } = await this.call(
       metadataService.getMetadata,
       { topics: ['-'], minRevision: this.#metadata.view.revision, linearizable: true },
-      limits,
+      options,
     );
-    await this.awaitRevision(revision, limits.timeoutMs, limits.signal);
+    await this.awaitRevision(revision, options.timeoutMs, options.signal);
   }
 
   /** Waits for this client's metadata to reach `revision`. Returns normally on timeout. */

@@ -9,7 +9,7 @@ import {
   type QuotaAdmin,
   type UserAdmin,
 } from './access-admin.ts';
-import type { CallLimits } from './admin-calls.ts';
+import type { RequestOptions } from './admin-calls.ts';
 import {
   type AddVoterOptions,
   ClusterAdmin,
@@ -73,27 +73,27 @@ export interface Admin extends QueueAdmin {
    *
    * @throws `TOPIC_EXISTS` if the name is taken, unless `ifNotExists` is set.
    */
-  createTopic(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }>;
+  createTopic(spec: TopicSpec, options?: RequestOptions): Promise<{ readonly topicId: string }>;
   /** Deletes a topic and all of its records. */
-  deleteTopic(name: string, limits?: CallLimits): Promise<void>;
+  deleteTopic(name: string, options?: RequestOptions): Promise<void>;
   /** Changes the given topic settings. A value of `undefined` resets a setting to its default. */
   alterTopic(
     name: string,
     config: Readonly<Record<string, SettingValue | undefined>>,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<void>;
   /**
    * Increases a topic's partition count. Existing records are not redistributed.
    *
    * @param partitions - The new total, not the number to add.
    */
-  addPartitions(name: string, partitions: number, limits?: CallLimits): Promise<void>;
+  addPartitions(name: string, partitions: number, options?: RequestOptions): Promise<void>;
   /**
    * Returns a topic's partitions and settings.
    *
    * @throws `UNKNOWN_TOPIC` if the topic does not exist.
    */
-  describeTopic(name: string, limits?: CallLimits): Promise<TopicInfo>;
+  describeTopic(name: string, options?: RequestOptions): Promise<TopicInfo>;
   /** Lists all topics, including internal ones, sorted by name. */
   listTopics(options?: ListOptions): Promise<readonly TopicSummary[]>;
   /**
@@ -112,29 +112,29 @@ export interface Admin extends QueueAdmin {
    */
   deleteRecords(
     target: TopicPartition & { readonly before: bigint },
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<{ readonly logStartOffset: bigint }>;
   /** Returns the brokers, voters and partition health, as known to the responding broker. */
-  describeCluster(limits?: CallLimits): Promise<ClusterInfo>;
+  describeCluster(options?: RequestOptions): Promise<ClusterInfo>;
   /**
    * Checks the controller quorum, every broker and every partition. Unlike
    * {@link Admin.describeCluster}, it never takes stale metadata for current. `timeoutMs` (default
    * 3000) applies to each of its two rounds of requests. Rejects if no broker responds.
    */
-  health(limits?: CallLimits): Promise<ClusterHealth>;
+  health(options?: RequestOptions): Promise<ClusterHealth>;
   /**
    * Asks one broker for its disk use and settings.
    *
    * @throws `UNKNOWN_BROKER` if the broker is not registered.
    */
-  describeBroker(node: number, limits?: CallLimits): Promise<BrokerDetails>;
+  describeBroker(node: number, options?: RequestOptions): Promise<BrokerDetails>;
   /**
    * Starts transferring all leaderships away from a broker, which keeps its replicas. Follow the
    * progress with {@link Admin.decommissionProgress}. Set `undo` to cancel a drain or a removal.
    */
   drainBroker(
     node: number,
-    options?: CallLimits & { readonly undo?: boolean },
+    options?: RequestOptions & { readonly undo?: boolean },
   ): Promise<DrainProgress>;
   /**
    * Starts reassigning all replicas of a broker. The broker is unregistered once it has none left.
@@ -142,9 +142,9 @@ export interface Admin extends QueueAdmin {
    *
    * @throws `UNKNOWN_BROKER` if the broker is not registered, as after a completed removal.
    */
-  removeBroker(node: number, limits?: CallLimits): Promise<RemovalProgress>;
+  removeBroker(node: number, options?: RequestOptions): Promise<RemovalProgress>;
   /** Returns the progress of a drain or removal without starting or restarting one. */
-  decommissionProgress(node: number, limits?: CallLimits): Promise<DecommissionProgress>;
+  decommissionProgress(node: number, options?: RequestOptions): Promise<DecommissionProgress>;
   /**
    * Requests a leadership transfer, or elects a leader for a leaderless partition. A transfer may
    * complete after this resolves. Use `dryRun` to preview the data loss of an unclean election.
@@ -162,24 +162,24 @@ export interface Admin extends QueueAdmin {
     options?: ReassignOptions,
   ): Promise<void>;
   /** Lists the reassignments in progress, and what blocks them. */
-  listReassignments(limits?: CallLimits): Promise<readonly ReassignmentInfo[]>;
+  listReassignments(options?: RequestOptions): Promise<readonly ReassignmentInfo[]>;
   /**
    * Plans the reassignments that would balance replicas and preferred leaders across the active
    * brokers, assuming that running reassignments complete. Changes nothing. To apply a move, call
    * {@link Admin.reassignPartition} with its `to`, and pass its `from` as `expectedReplicas`.
    */
-  planSpread(limits?: CallLimits): Promise<SpreadPlan>;
+  planSpread(options?: RequestOptions): Promise<SpreadPlan>;
   /** Lists the partitions whose replica on a broker is not in sync. */
-  laggingReplicas(node: number, limits?: CallLimits): Promise<readonly LaggingReplica[]>;
+  laggingReplicas(node: number, options?: RequestOptions): Promise<readonly LaggingReplica[]>;
   /** Adds a node to the controller quorum. Resolves once it has caught up and is a voter. */
   addVoter(node: number, options?: AddVoterOptions): Promise<void>;
   /** Removes a node from the controller quorum. */
-  removeVoter(node: number, limits?: CallLimits): Promise<void>;
+  removeVoter(node: number, options?: RequestOptions): Promise<void>;
   /**
    * Asks the active controller to transfer its role to another voter. Resolves once the transfer
    * has been requested, so confirm the result with {@link Admin.describeCluster}.
    */
-  transferController(node: number, limits?: CallLimits): Promise<void>;
+  transferController(node: number, options?: RequestOptions): Promise<void>;
   /**
    * Raises the cluster's feature level after an upgrade.
    *
@@ -188,7 +188,7 @@ export interface Admin extends QueueAdmin {
    */
   finalizeFeatures(
     level?: number,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }>;
   /**
    * Reads the cluster's event journal in order: elections, ISR changes, fencing and so on. Fails
@@ -206,29 +206,29 @@ export function createAdmin(context: ClientContext): Admin {
     acls: createAclAdmin(calls),
     users: createUserAdmin(calls),
     quotas: createQuotaAdmin(calls),
-    createTopic: (spec, limits) => topics.create(spec, limits),
-    deleteTopic: (name, limits) => topics.delete(name, limits),
-    alterTopic: (name, config, limits) => topics.alter(name, config, limits),
-    addPartitions: (name, partitions, limits) => topics.addPartitions(name, partitions, limits),
-    describeTopic: (name, limits) => topics.describe(name, limits),
+    createTopic: (spec, options) => topics.create(spec, options),
+    deleteTopic: (name, options) => topics.delete(name, options),
+    alterTopic: (name, config, options) => topics.alter(name, config, options),
+    addPartitions: (name, partitions, options) => topics.addPartitions(name, partitions, options),
+    describeTopic: (name, options) => topics.describe(name, options),
     listTopics: (options) => topics.list(options),
     topicStats: (options) => fetchTopicStats(context, options),
-    deleteRecords: (target, limits) => topics.deleteRecords(target, limits),
-    describeCluster: (limits) => cluster.describe(limits),
-    health: (limits) => checkHealth(context, limits),
-    describeBroker: (node, limits) => fetchBrokerDetails(context, node, limits),
+    deleteRecords: (target, options) => topics.deleteRecords(target, options),
+    describeCluster: (options) => cluster.describe(options),
+    health: (options) => checkHealth(context, options),
+    describeBroker: (node, options) => fetchBrokerDetails(context, node, options),
     drainBroker: (node, options) => cluster.drain(node, options),
-    removeBroker: (node, limits) => cluster.remove(node, limits),
-    decommissionProgress: (node, limits) => getDecommissionProgress(context, node, limits),
+    removeBroker: (node, options) => cluster.remove(node, options),
+    decommissionProgress: (node, options) => getDecommissionProgress(context, node, options),
     electLeader: (target, options) => cluster.elect(target, options),
     reassignPartition: (target, replicas, options) => cluster.reassign(target, replicas, options),
-    listReassignments: (limits) => listReassignments(context, limits),
-    planSpread: (limits) => fetchSpreadPlan(context, limits),
-    laggingReplicas: (node, limits) => listLaggingReplicas(context, node, limits),
+    listReassignments: (options) => listReassignments(context, options),
+    planSpread: (options) => fetchSpreadPlan(context, options),
+    laggingReplicas: (node, options) => listLaggingReplicas(context, node, options),
     addVoter: (node, options) => cluster.addVoter(node, options),
-    removeVoter: (node, limits) => cluster.removeVoter(node, limits),
-    transferController: (node, limits) => cluster.transferController(node, limits),
-    finalizeFeatures: (level, limits) => cluster.finalizeFeatures(level, limits),
+    removeVoter: (node, options) => cluster.removeVoter(node, options),
+    transferController: (node, options) => cluster.transferController(node, options),
+    finalizeFeatures: (level, options) => cluster.finalizeFeatures(level, options),
     events: (options) => clusterEvents(context, options),
   };
 }

@@ -13,7 +13,7 @@ import {
   validateNodeId,
   validatePartition,
 } from '../validation.ts';
-import type { AdminCalls, CallLimits } from './admin-calls.ts';
+import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 import { findBlockedLeaderships, findBlockedReplicas } from './blockers.ts';
 import {
   type DrainProgress,
@@ -87,7 +87,7 @@ export interface ClusterInfo {
 }
 
 /** Options for {@link Admin.addVoter}. */
-export interface AddVoterOptions extends CallLimits {
+export interface AddVoterOptions extends RequestOptions {
   /**
    * The node's peer address as `host:port`. Required if the node is not a broker.
    *
@@ -103,7 +103,7 @@ export interface AddVoterOptions extends CallLimits {
 }
 
 /** Options for {@link Admin.electLeader}. */
-export interface ElectOptions extends CallLimits {
+export interface ElectOptions extends RequestOptions {
   /**
    * The node to elect.
    *
@@ -132,7 +132,7 @@ export interface ElectOptions extends CallLimits {
 }
 
 /** Options for {@link Admin.reassignPartition}. */
-export interface ReassignOptions extends CallLimits {
+export interface ReassignOptions extends RequestOptions {
   /**
    * Rejects the request with `INVALID_REASSIGNMENT` unless the partition has exactly these replicas
    * in this order. During a reassignment, its target is compared. An empty list skips the check.
@@ -185,15 +185,15 @@ export class ClusterAdmin {
     this.#metadata = metadata;
   }
 
-  async describe(limits?: CallLimits): Promise<ClusterInfo> {
-    return toClusterInfo(await this.#calls.call(adminService.describeCluster, {}, limits));
+  async describe(options?: RequestOptions): Promise<ClusterInfo> {
+    return toClusterInfo(await this.#calls.call(adminService.describeCluster, {}, options));
   }
 
   async drain(
     node: number,
-    options: CallLimits & { readonly undo?: boolean } = {},
+    options: RequestOptions & { readonly undo?: boolean } = {},
   ): Promise<DrainProgress> {
-    rejectUnknownOptions(options, { undo: true, timeoutMs: true, signal: true }, 'drain');
+    rejectUnknownOptions(options, { undo: true, timeoutMs: true, signal: true }, 'drainBroker');
     const nodeId = validateNodeId(node);
     const { leadersLeft } = await this.#calls.change(
       adminService.drainBroker,
@@ -207,28 +207,28 @@ export class ClusterAdmin {
     return { leadersLeft, blockedLeaderships: findBlockedLeaderships(this.#metadata.view, nodeId) };
   }
 
-  async remove(node: number, limits?: CallLimits): Promise<RemovalProgress> {
+  async remove(node: number, options?: RequestOptions): Promise<RemovalProgress> {
     const nodeId = validateNodeId(node);
     const { replicasLeft } = await this.#calls.change(
       adminService.removeBroker,
       { requestId: this.#calls.requestId(), nodeId },
-      limits,
+      options,
     );
     const context = { calls: this.#calls, metadata: this.#metadata };
     // The removal has started, so a failed metadata refresh must not fail the call.
-    const view = await fetchView(context, limits).catch(() => this.#metadata.view);
+    const view = await fetchView(context, options).catch(() => this.#metadata.view);
     return {
       replicasLeft,
       blockedReplicas: findBlockedReplicas(
         view,
         nodeId,
-        await findFullDisks(this.#calls, view, limits),
+        await findFullDisks(this.#calls, view, options),
       ),
     };
   }
 
   async elect(target: TopicPartition, options: ElectOptions = {}): Promise<ElectionInfo> {
-    rejectUnknownOptions(options, electOptionNames, 'elect');
+    rejectUnknownOptions(options, electOptionNames, 'electLeader');
     const request = {
       requestId: this.#calls.requestId(),
       topic: target.topic,
@@ -263,7 +263,7 @@ export class ClusterAdmin {
     rejectUnknownOptions(
       options,
       { expectedReplicas: true, timeoutMs: true, signal: true },
-      'reassign',
+      'reassignPartition',
     );
     await this.#calls.change(
       adminService.reassignPartition,
@@ -283,39 +283,39 @@ export class ClusterAdmin {
     await this.#changeVoter({ node, remove: false, address, replace }, options);
   }
 
-  async removeVoter(node: number, limits?: CallLimits): Promise<void> {
-    await this.#changeVoter({ node, remove: true, address: '' }, limits);
+  async removeVoter(node: number, options?: RequestOptions): Promise<void> {
+    await this.#changeVoter({ node, remove: true, address: '' }, options);
   }
 
-  async transferController(node: number, limits?: CallLimits): Promise<void> {
+  async transferController(node: number, options?: RequestOptions): Promise<void> {
     await this.#calls.change(
       adminService.transferController,
       { requestId: this.#calls.requestId(), nodeId: validateNodeId(node) },
-      limits,
+      options,
     );
   }
 
   async finalizeFeatures(
     level = 0,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<{ readonly level: number; readonly blockedReason?: string | undefined }> {
     const response = await this.#calls.change(
       adminService.finalizeFeatures,
       { requestId: this.#calls.requestId(), level: validateCount(level, 0, 'feature level') },
-      limits,
+      options,
     );
     return { level: response.level, blockedReason: response.blockedReason };
   }
 
   async #changeVoter(
     change: { readonly node: number } & Omit<ChangeVoterRequest, 'requestId' | 'nodeId'>,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<void> {
     const { node, ...rest } = change;
     await this.#calls.change(
       adminService.changeVoter,
       { requestId: this.#calls.requestId(), nodeId: validateNodeId(node), ...rest },
-      limits,
+      options,
     );
   }
 }

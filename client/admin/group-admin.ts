@@ -26,7 +26,7 @@ import { resolveStartInRange, selectPartitions } from '../reader/offset-resolver
 import type { ReadStart } from '../reader/reader-options.ts';
 import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
 import { type WaitOptions, waitForCallback } from '../waiting.ts';
-import type { CallLimits } from './admin-calls.ts';
+import type { RequestOptions } from './admin-calls.ts';
 
 /** An entry returned by {@link GroupAdmin.list}. */
 export interface GroupSummaryInfo {
@@ -159,15 +159,15 @@ export class GroupAdmin {
    *
    * @throws `LEADER_NOT_AVAILABLE` if some groups still have no coordinator at the timeout.
    */
-  async list(limits: CallLimits = {}): Promise<GroupSummaryInfo[]> {
+  async list(options: RequestOptions = {}): Promise<GroupSummaryInfo[]> {
     const { runtime: machine, metadata } = this.#context;
-    const { timeoutMs = defaultListTimeoutMs } = validateOptions(limits, 'limits');
+    const { timeoutMs = defaultListTimeoutMs } = validateOptions(options, 'options');
     const deadlineMs = machine.clock.now() + timeoutMs;
     const groups = new Map<string, GroupSummaryInfo>();
     let after: string | undefined = '';
     while (after !== undefined) {
-      const request: PageRequest = { after, deadlineMs, signal: limits.signal };
-      const isAvailable = await metadata.waitFor(hasAllCoordinators, deadlineMs, limits.signal);
+      const request: PageRequest = { after, deadlineMs, signal: options.signal };
+      const isAvailable = await metadata.waitFor(hasAllCoordinators, deadlineMs, options.signal);
       if (!isAvailable) throw noCoordinatorError();
       // Query every broker for every page: a group may move to a broker that had no more to list.
       const brokers = [...metadata.view.brokers.values()].filter((broker) => !broker.fenced);
@@ -190,9 +190,9 @@ export class GroupAdmin {
    *
    * @throws `UNKNOWN_GROUP` if the group does not exist.
    */
-  describe(group: string, limits: CallLimits = {}): Promise<GroupInfo> {
+  describe(group: string, options: RequestOptions = {}): Promise<GroupInfo> {
     const { clock } = this.#context.runtime;
-    return withGroupCoordinator(this.#context, group, limits, async (coordinator, ms, signal) => {
+    return withGroupCoordinator(this.#context, group, options, async (coordinator, ms, signal) => {
       const bounds = { clock, deadlineMs: clock.now() + ms, signal };
       const response = await coordinator.call(groupService.describeGroup, { group }, ms);
       return toGroupInfo(response, await completeLags(this.#context, response.lags, bounds));
@@ -200,10 +200,10 @@ export class GroupAdmin {
   }
 
   /** Deletes a group and its committed offsets. The group must have no members. */
-  async delete(group: string, limits: CallLimits = {}): Promise<void> {
+  async delete(group: string, options: RequestOptions = {}): Promise<void> {
     const request = { group, requestId: this.#context.calls.requestId() };
     try {
-      await withGroupCoordinator(this.#context, group, limits, (coordinator, ms) =>
+      await withGroupCoordinator(this.#context, group, options, (coordinator, ms) =>
         coordinator.call(groupService.deleteGroup, request, ms),
       );
     } catch (caught) {
@@ -218,8 +218,8 @@ export class GroupAdmin {
    *
    * @returns The old and new offset of each partition.
    */
-  reset(group: string, reset: GroupReset, limits: CallLimits = {}): Promise<GroupResetStep[]> {
-    return withGroupCoordinator(this.#context, group, limits, (coordinator, timeoutMs, signal) =>
+  reset(group: string, reset: GroupReset, options: RequestOptions = {}): Promise<GroupResetStep[]> {
+    return withGroupCoordinator(this.#context, group, options, (coordinator, timeoutMs, signal) =>
       resetGroup(this.#context, coordinator, { group, reset, timeoutMs, signal }),
     );
   }
@@ -267,7 +267,7 @@ export class GroupAdmin {
 export async function withGroupCoordinator<Result>(
   context: ClientContext,
   group: string,
-  limits: CallLimits,
+  options: RequestOptions,
   run: (
     coordinator: GroupCoordinatorClient,
     timeoutMs: number,
@@ -275,7 +275,7 @@ export async function withGroupCoordinator<Result>(
   ) => Promise<Result>,
 ): Promise<Result> {
   const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } =
-    validateLimits(limits);
+    validateLimits(options);
   const coordinator = new GroupCoordinatorClient(context, group, signal);
   try {
     return await run(coordinator, timeoutMs, signal);
@@ -285,13 +285,13 @@ export async function withGroupCoordinator<Result>(
 }
 
 /** Rejects unknown keys, so that a misplaced `dryRun` cannot cause a real reset. */
-function validateLimits(limits: CallLimits): CallLimits {
+function validateLimits(options: RequestOptions): RequestOptions {
   rejectUnknownOptions(
-    validateOptions(limits, 'limits'),
+    validateOptions(options, 'options'),
     { timeoutMs: true, signal: true },
-    'limits',
+    'options',
   );
-  return limits;
+  return options;
 }
 
 /** Whether every partition of the groups topic has a leader. */

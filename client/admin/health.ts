@@ -3,7 +3,7 @@
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateOptions } from '../validation.ts';
-import type { CallLimits } from './admin-calls.ts';
+import type { RequestOptions } from './admin-calls.ts';
 import {
   type BrokerInfo,
   type ClusterInfo,
@@ -40,10 +40,10 @@ const defaultTimeoutMs = 3_000;
 
 export async function checkHealth(
   context: ClientContext,
-  options: CallLimits = {},
+  options: RequestOptions = {},
 ): Promise<ClusterHealth> {
   const { calls } = context;
-  const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'limits');
+  const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'options');
   const limits = { ...options, timeoutMs };
   const quorum = await calls.call(adminService.describeQuorum, {}, limits).catch(ignoreUnavailable);
   if (quorum?.cluster === undefined)
@@ -103,7 +103,7 @@ function partitionProblems(count: number, condition: string): string[] {
 async function brokerProblems(
   { calls }: ClientContext,
   { node, state, address }: BrokerInfo,
-  limits: CallLimits,
+  limits: RequestOptions,
 ): Promise<string[]> {
   if (!state.startsWith('active')) return [`Broker ${node} is ${state}.`];
   const response = await calls

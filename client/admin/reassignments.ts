@@ -10,7 +10,7 @@ import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { addressOf, type ClusterView, type TopicView } from '../metadata/cluster-view.ts';
 import { validateNodeId } from '../validation.ts';
-import type { AdminCalls, CallLimits } from './admin-calls.ts';
+import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 import {
   awaitedReplicas,
   type BlockedLeadership,
@@ -75,10 +75,10 @@ type AdminContext = Pick<ClientContext, 'calls' | 'metadata'>;
 
 export async function listReassignments(
   context: AdminContext,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<readonly ReassignmentInfo[]> {
-  const view = await fetchView(context, limits);
-  const fullNodes = await findFullDisks(context.calls, view, limits);
+  const view = await fetchView(context, options);
+  const fullNodes = await findFullDisks(context.calls, view, options);
   return sortedTopics(view).flatMap((topic) =>
     topic.partitions.filter(isReassigning).map((partition) => ({
       topic: topic.name,
@@ -95,10 +95,10 @@ export async function listReassignments(
 export async function listLaggingReplicas(
   context: AdminContext,
   node: number,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<readonly LaggingReplica[]> {
   const nodeId = validateNodeId(node);
-  return sortedTopics(await fetchView(context, limits)).flatMap(({ name, partitions }) =>
+  return sortedTopics(await fetchView(context, options)).flatMap(({ name, partitions }) =>
     partitions
       .filter((state) => targetReplicas(state).includes(nodeId) && !state.isr.includes(nodeId))
       .map(({ partition, leader }) => ({ topic: name, partition, leader })),
@@ -116,9 +116,9 @@ export function isBlocked(reassignment: ReassignmentInfo): boolean {
  */
 export async function fetchSpreadPlan(
   context: AdminContext,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<SpreadPlan> {
-  const view = await fetchView(context, limits);
+  const view = await fetchView(context, options);
   const plan = planSpread(toPlannerInput(view, hasOrExpectsLeader));
   const allHaveLeaders = sortedTopics(view).every(({ partitions }) =>
     partitions.every(hasOrExpectsLeader),
@@ -163,9 +163,9 @@ function hasOrExpectsLeader({ leader, isr, replicas }: TopicView['partitions'][n
 /** Returns metadata that includes every change committed before the call. */
 export async function fetchView(
   { calls, metadata }: AdminContext,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<ClusterView> {
-  await calls.catchUp(limits);
+  await calls.catchUp(options);
   return metadata.view;
 }
 
@@ -177,10 +177,10 @@ function sortedTopics({ topicsById }: ClusterView): TopicView[] {
 export async function getDecommissionProgress(
   context: Pick<ClientContext, 'calls' | 'metadata'>,
   node: number,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<DecommissionProgress> {
   const nodeId = validateNodeId(node);
-  const view = await fetchView(context, limits);
+  const view = await fetchView(context, options);
   const partitions = [...view.topicsById.values()].flatMap((topic) => topic.partitions);
   const isFenced = view.brokers.get(nodeId)?.fenced !== false;
   return {
@@ -193,7 +193,7 @@ export async function getDecommissionProgress(
     blockedReplicas: findBlockedReplicas(
       view,
       nodeId,
-      await findFullDisks(context.calls, view, limits),
+      await findFullDisks(context.calls, view, options),
     ),
   };
 }
@@ -205,7 +205,7 @@ export async function getDecommissionProgress(
 export async function findFullDisks(
   calls: AdminCalls,
   { topicsById, brokers }: ClusterView,
-  limits: CallLimits = {},
+  options: RequestOptions = {},
 ): Promise<readonly NodeId[]> {
   const nodes = [...topicsById.values()].flatMap((topic) =>
     topic.partitions
@@ -216,8 +216,8 @@ export async function findFullDisks(
     ({ nodeId, fenced }) => !fenced && nodes.includes(nodeId),
   );
   const shortLimits = {
-    ...limits,
-    timeoutMs: Math.min(limits.timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
+    ...options,
+    timeoutMs: Math.min(options.timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
   };
   const responses = await Promise.all(
     targets.map((broker) =>

@@ -9,11 +9,11 @@ import { withJson } from '../json.ts';
 import { addressOf, type TopicView } from '../metadata/cluster-view.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { rejectUnknownOptions, validateNodeId, validateOptions } from '../validation.ts';
-import type { CallLimits } from './admin-calls.ts';
+import type { RequestOptions } from './admin-calls.ts';
 import type { SettingInfo } from './topic-admin.ts';
 
 /** Options for {@link Admin.topicStats}. */
-export interface TopicStatsOptions extends CallLimits {
+export interface TopicStatsOptions extends RequestOptions {
   /**
    * The topic to report.
    *
@@ -91,10 +91,10 @@ const statsTimeoutMs = 2_000;
 export async function fetchBrokerDetails(
   { calls, metadata }: ClientContext,
   node: number,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<BrokerDetails> {
   const nodeId = validateNodeId(node);
-  const response = await calls.call(adminService.describeBroker, {}, limits, () => {
+  const response = await calls.call(adminService.describeBroker, {}, options, () => {
     const { brokers } = metadata.view;
     const broker = brokers.get(nodeId);
     if (broker !== undefined) return addressOf(broker);

@@ -18,7 +18,7 @@ import {
   validateOptions,
   validatePartition,
 } from '../validation.ts';
-import type { AdminCalls, CallLimits } from './admin-calls.ts';
+import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 
 /** The value of a topic setting. It is converted to a string. */
 export type SettingValue = string | number | boolean;
@@ -138,7 +138,7 @@ export interface TopicInfo {
 }
 
 /** Options for {@link Admin.listTopics}. */
-export interface ListOptions extends CallLimits {
+export interface ListOptions extends RequestOptions {
   /**
    * Returns the client's cached metadata, which may be stale, without contacting a broker.
    *
@@ -177,28 +177,28 @@ export class TopicAdmin {
     this.#metadata = metadata;
   }
 
-  async create(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }> {
+  async create(spec: TopicSpec, options?: RequestOptions): Promise<{ readonly topicId: string }> {
     const { name, ifNotExists = false } = validateOptions(spec, 'topic');
     rejectUnknownOptions(spec, specNames, 'topic');
     if (typeof ifNotExists !== 'boolean')
       throw invalidRequest(`ifNotExists ${formatValue(ifNotExists)}: expected true or false`);
     try {
-      return await this.#create(spec, limits);
+      return await this.#create(spec, options);
     } catch (caught) {
       if (!ifNotExists || HighwaterError.from(caught).code !== 'TOPIC_EXISTS') throw caught;
       // Linearizable, because another client may have created the topic a moment ago.
       const { topics } = await this.#calls.call(
         metadataService.getMetadata,
         { topics: [name], minRevision: this.#metadata.view.revision, linearizable: true },
-        limits,
+        options,
       );
       const existing = topics.find((topic) => topic.name === name);
       // The topic is missing only if it has been deleted since.
-      return existing === undefined ? this.#create(spec, limits) : { topicId: existing.topicId };
+      return existing === undefined ? this.#create(spec, options) : { topicId: existing.topicId };
     }
   }
 
-  async #create(spec: TopicSpec, limits?: CallLimits): Promise<{ readonly topicId: string }> {
+  async #create(spec: TopicSpec, options?: RequestOptions): Promise<{ readonly topicId: string }> {
     const { assignment, name } = spec;
     if (typeof name !== 'string') throw invalidRequest('topic name must be a string');
     const { replicationFactor: factor } = spec;
@@ -220,23 +220,23 @@ export class TopicAdmin {
         assignment: (assignment ?? []).map((nodes) => ({ replicas: nodes.map(validateNodeId) })),
         validateOnly: spec.validateOnly ?? false,
       },
-      limits,
+      options,
     );
     return { topicId };
   }
 
-  async delete(name: string, limits?: CallLimits): Promise<void> {
+  async delete(name: string, options?: RequestOptions): Promise<void> {
     await this.#calls.change(
       adminService.deleteTopic,
       { requestId: this.#calls.requestId(), name },
-      limits,
+      options,
     );
   }
 
   async alter(
     name: string,
     config: Readonly<Record<string, SettingValue | undefined>>,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<void> {
     const set = new Map<string, string>();
     const reset: string[] = [];
@@ -247,11 +247,11 @@ export class TopicAdmin {
     await this.#calls.change(
       adminService.alterTopic,
       { requestId: this.#calls.requestId(), name, set, reset },
-      limits,
+      options,
     );
   }
 
-  async addPartitions(name: string, partitions: number, limits?: CallLimits): Promise<void> {
+  async addPartitions(name: string, partitions: number, options?: RequestOptions): Promise<void> {
     await this.#calls.change(
       adminService.addPartitions,
       {
@@ -259,12 +259,12 @@ export class TopicAdmin {
         name,
         partitions: validateCount(partitions, 1, 'partitions'),
       },
-      limits,
+      options,
     );
   }
 
-  async describe(name: string, limits?: CallLimits): Promise<TopicInfo> {
-    const response = await this.#calls.call(adminService.describeTopic, { name }, limits);
+  async describe(name: string, options?: RequestOptions): Promise<TopicInfo> {
+    const response = await this.#calls.call(adminService.describeTopic, { name }, options);
     return {
       ...response,
       partitions: response.partitions.map((partition) => ({
@@ -294,14 +294,14 @@ export class TopicAdmin {
 
   async deleteRecords(
     target: { readonly topic: string; readonly partition: number; readonly before: bigint },
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<{ readonly logStartOffset: bigint }> {
     const partition = validatePartition(target.partition);
-    const topicId = await this.#resolveTopicId(target, limits);
+    const topicId = await this.#resolveTopicId(target, options);
     const response = await this.#calls.call(
       adminService.deleteRecords,
       { topic: target.topic, topicId, partition, beforeOffset: validateOffset(target.before) },
-      limits,
+      options,
       () => {
         const { view } = this.#metadata;
         const leader = leaderOf(view, topicId, partition);
@@ -319,10 +319,10 @@ export class TopicAdmin {
   /** Checks that the partition exists, refreshing the metadata in case it was just created. */
   async #resolveTopicId(
     { topic: name, partition }: TopicPartition,
-    limits?: CallLimits,
+    options?: RequestOptions,
   ): Promise<TopicId> {
     const find = (): TopicView | undefined => this.#metadata.view.topicsByName.get(name);
-    if (find()?.partitions[partition] === undefined) await this.#calls.catchUp(limits);
+    if (find()?.partitions[partition] === undefined) await this.#calls.catchUp(options);
     const topic = find();
     if (topic === undefined)
       throw new HighwaterError('UNKNOWN_TOPIC', `topic ${JSON.stringify(name)} does not exist`, {

@@ -7,7 +7,7 @@ import type { ClientContext } from '../client-context.ts';
 import type { CoordinatorClient } from '../connection/coordinator-client.ts';
 import { transactionCoordinatorClient } from '../producer/transaction-manager.ts';
 import { invalidRequest, validateOptions } from '../validation.ts';
-import type { CallLimits } from './admin-calls.ts';
+import type { RequestOptions } from './admin-calls.ts';
 
 /** A transactional ID and its current or last transaction. */
 export interface TransactionSummary {
@@ -55,11 +55,11 @@ export class TransactionAdmin {
   }
 
   /** Lists the transactional IDs, sorted by name. The timeout applies to each request. */
-  async list(limits: CallLimits = {}): Promise<TransactionSummary[]> {
-    const first = await this.#listShard(0, limits);
+  async list(options: RequestOptions = {}): Promise<TransactionSummary[]> {
+    const first = await this.#listShard(0, options);
     const others = await Promise.all(
       Array.from({ length: first.partitionCount - 1 }, (_, index) =>
-        this.#listShard(index + 1, limits),
+        this.#listShard(index + 1, options),
       ),
     );
     return [first, ...others]
@@ -72,8 +72,8 @@ export class TransactionAdmin {
    *
    * @throws `UNKNOWN_TRANSACTIONAL_ID` if the ID was never used or has expired.
    */
-  describe(transactionalId: string, limits: CallLimits = {}): Promise<TransactionInfo> {
-    return this.#withCoordinator(transactionalId, limits, async (coordinator, timeoutMs) => {
+  describe(transactionalId: string, options: RequestOptions = {}): Promise<TransactionInfo> {
+    return this.#withCoordinator(transactionalId, options, async (coordinator, timeoutMs) => {
       const found = await coordinator.call(
         transactionService.describeTransaction,
         { transactionalId },
@@ -89,8 +89,8 @@ export class TransactionAdmin {
    *
    * @throws `INVALID_TRANSACTION_STATE` if the transaction has committed, or there was none.
    */
-  abort(transactionalId: string, limits: CallLimits = {}): Promise<void> {
-    return this.#withCoordinator(transactionalId, limits, async (coordinator, timeoutMs) => {
+  abort(transactionalId: string, options: RequestOptions = {}): Promise<void> {
+    return this.#withCoordinator(transactionalId, options, async (coordinator, timeoutMs) => {
       const { number } = await coordinator.call(
         transactionService.describeTransaction,
         { transactionalId },
@@ -104,7 +104,7 @@ export class TransactionAdmin {
     });
   }
 
-  async #listShard(index: number, limits: CallLimits) {
+  async #listShard(index: number, options: RequestOptions) {
     const { calls } = this.#context;
     const partition = partitionNumber(index);
     const found: TransactionSummary[] = [];
@@ -113,7 +113,7 @@ export class TransactionAdmin {
       const page = await calls.call(
         transactionService.listTransactions,
         { partition, after },
-        limits,
+        options,
       );
       found.push(...page.transactions.map(toSummary));
       if (!page.hasMore) return { found, partitionCount: page.partitionCount };
@@ -122,14 +122,14 @@ export class TransactionAdmin {
 
   async #withCoordinator<Result>(
     transactionalId: string,
-    limits: CallLimits,
+    options: RequestOptions,
     run: (coordinator: CoordinatorClient, timeoutMs: number) => Promise<Result>,
   ): Promise<Result> {
     if (typeof transactionalId !== 'string')
       throw invalidRequest('transactionalId: expected a string');
     const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } = validateOptions(
-      limits,
-      'limits',
+      options,
+      'options',
     );
     const coordinator = transactionCoordinatorClient(this.#context, transactionalId, signal);
     try {

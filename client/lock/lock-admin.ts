@@ -3,7 +3,7 @@ import { type LockClaim, lockService } from '../../proto/generated/highwater/v1/
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
-import type { CallLimits } from '../admin/admin-calls.ts';
+import type { RequestOptions } from '../admin/admin-calls.ts';
 import type { ClientContext } from '../client-context.ts';
 import { withJson } from '../json.ts';
 import { invalidRequest, validateOptions } from '../validation.ts';
@@ -61,8 +61,8 @@ export class LockAdmin {
   }
 
   /** Lists the locks that have a holder or waiters, sorted by name. */
-  async list(limits: CallLimits = {}): Promise<LockSummary[]> {
-    const callLimits = this.#resolve(limits);
+  async list(options: RequestOptions = {}): Promise<LockSummary[]> {
+    const callLimits = this.#resolve(options);
     const summaries: LockSummary[] = [];
     for (let shard = 0; shard === 0 || shard < this.#router.shardCount; shard++) {
       for (let after: string | undefined = ''; after !== undefined; ) {
@@ -81,13 +81,13 @@ export class LockAdmin {
   }
 
   /** Returns a lock's holder and waiters. A lock that was never used is simply free. */
-  async describe(name: string, limits: CallLimits = {}): Promise<LockInfo> {
+  async describe(name: string, options: RequestOptions = {}): Promise<LockInfo> {
     checkLockName(name);
     const { holder, waiters } = await this.#router.call(
       name,
       lockService.describeLock,
       { name },
-      this.#resolve(limits),
+      this.#resolve(options),
     );
     return {
       name,
@@ -102,11 +102,11 @@ export class LockAdmin {
    *
    * @throws `LOCK_LOST` if the token does not hold the lock.
    */
-  async release(holder: LockGuard, limits: CallLimits = {}): Promise<void> {
+  async release(holder: LockGuard, options: RequestOptions = {}): Promise<void> {
     const guard = resolveGuard(holder);
     if (guard === undefined) throw invalidRequest('release: expected the name and token of a lock');
     try {
-      await this.#router.call(guard.name, lockService.revokeLock, guard, this.#resolve(limits));
+      await this.#router.call(guard.name, lockService.revokeLock, guard, this.#resolve(options));
     } catch (caught) {
       const { code, mayHaveBeenApplied } = HighwaterError.from(caught);
       // An earlier attempt may have released the lock and lost its response.
@@ -114,8 +114,8 @@ export class LockAdmin {
     }
   }
 
-  #resolve(limits: CallLimits): LockCallLimits {
-    const { timeoutMs = defaultTimeoutMs, signal } = validateOptions(limits, 'limits');
+  #resolve(options: RequestOptions): LockCallLimits {
+    const { timeoutMs = defaultTimeoutMs, signal } = validateOptions(options, 'options');
     return { deadlineMs: this.#context.runtime.clock.now() + timeoutMs, signal };
   }
 }

@@ -3,7 +3,7 @@ import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts'
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { CallLimits } from '../admin/admin-calls.ts';
+import type { RequestOptions } from '../admin/admin-calls.ts';
 import type { ClientContext } from '../client-context.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
@@ -60,7 +60,7 @@ export class Lock implements LockGuard, AsyncDisposable {
    * @returns The end of each partition, in partition order.
    * @throws `LOCK_LOST` if the lock has been lost.
    */
-  async fence(topic: string | Topic, limits: CallLimits = {}): Promise<FencedPartition[]> {
+  async fence(topic: string | Topic, options: RequestOptions = {}): Promise<FencedPartition[]> {
     const {
       calls,
       metadata,
@@ -68,8 +68,8 @@ export class Lock implements LockGuard, AsyncDisposable {
     } = this.#context;
     const name = typeof topic === 'string' ? topic : topic.name;
     const guard = resolveGuard(this);
-    const deadlineMs = clock.now() + (limits.timeoutMs ?? defaultFenceTimeoutMs);
-    const remaining = (): CallLimits => ({ ...limits, timeoutMs: deadlineMs - clock.now() });
+    const deadlineMs = clock.now() + (options.timeoutMs ?? defaultFenceTimeoutMs);
+    const remaining = (): RequestOptions => ({ ...options, timeoutMs: deadlineMs - clock.now() });
     // The cached metadata may lack a partition to which an earlier holder already writes.
     const { topics } = await calls.call(
       metadataService.getMetadata,

@@ -71,8 +71,8 @@ const defaultTimeoutMs = 30_000;
 const maxAttemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 
-function validateWantedLevel(wanted: DurabilityTarget, limits: DurabilityOptions): void {
-  const { timeoutMs = defaultTimeoutMs } = validateOptions(limits, 'limits');
+function validateWantedLevel(wanted: DurabilityTarget, options: DurabilityOptions): void {
+  const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'limits');
   validateOptions(wanted, 'level');
   if ('replicas' in wanted) validateCount(wanted.replicas, 1, 'replicas');
   else validateChoice(wanted.acks, acksLevels, 'acks');
@@ -85,11 +85,11 @@ export async function awaitStoredLevel(
   context: ClientContext,
   position: WrittenPosition,
   wanted: DurabilityTarget,
-  limits: DurabilityOptions = {},
+  options: DurabilityOptions = {},
 ): Promise<DurabilityStatus> {
-  validateWantedLevel(wanted, limits);
+  validateWantedLevel(wanted, options);
   try {
-    return await pollUntilReached(context, position, wanted, limits);
+    return await pollUntilReached(context, position, wanted, options);
   } catch (caught) {
     throw toWriteError(HighwaterError.from(caught));
   }
@@ -99,12 +99,12 @@ async function pollUntilReached(
   context: ClientContext,
   position: WrittenPosition,
   wanted: DurabilityTarget,
-  limits: DurabilityOptions,
+  options: DurabilityOptions,
 ): Promise<DurabilityStatus> {
   const { clock, random } = context.runtime;
-  const deadlineMs = clock.now() + (limits.timeoutMs ?? defaultTimeoutMs);
+  const deadlineMs = clock.now() + (options.timeoutMs ?? defaultTimeoutMs);
   let last: DurabilityStatus = { isReached: false, storedBy: [], isrSize: 0 };
-  const { signal } = limits;
+  const { signal } = options;
   const query = () => {
     throwIfAborted(signal);
     const waitMs = timeoutUntil(clock, deadlineMs, maxAttemptMs);
@@ -263,9 +263,9 @@ async function checkPartition(
   const last = writtenEnds.at(-1);
   for (const end of writtenEnds) {
     const position = { topicId: topic.topicId, partition, ...end };
-    const limits = { ...wanted, timeoutMs: deadlineMs - context.runtime.clock.now() };
+    const options = { ...wanted, timeoutMs: deadlineMs - context.runtime.clock.now() };
     try {
-      const level = await awaitStoredLevel(context, position, wanted, limits);
+      const level = await awaitStoredLevel(context, position, wanted, options);
       if (end === last || !level.isReached)
         return [
           withJson({

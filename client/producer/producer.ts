@@ -437,8 +437,8 @@ export class Producer implements AsyncDisposable {
       session: options.session ?? session,
       isIdempotent: this.#settings.idempotent,
       graceMs: sweepIntervalMs(this.#settings),
-      storedLevel: (position, wanted, limits) =>
-        awaitStoredLevel(this.#context, position, wanted, limits),
+      storedLevel: (position, wanted, options) =>
+        awaitStoredLevel(this.#context, position, wanted, options),
       onBatchSent,
       recycleBuffer: (buffer) => this.#accumulator.pool.recycle(buffer),
       onBytesChanged: (difference) => this.#accumulator.onBytesChanged(difference),

@@ -29,7 +29,7 @@ export interface BatchReceipt {
   readonly storedLevel: (
     position: WrittenPosition,
     wanted: DurabilityTarget,
-    limits?: DurabilityOptions,
+    options?: DurabilityOptions,
   ) => Promise<DurabilityStatus>;
 }
 
@@ -114,7 +114,7 @@ export class Receipt {
    * @throws `ACK_TIMEOUT` on a timeout, or `LEADERSHIP_LOST` if the record may have been lost in a
    * failover.
    */
-  async reached(acks: Acks, limits?: DurabilityOptions): Promise<DurabilityStatus> {
+  async reached(acks: Acks, options?: DurabilityOptions): Promise<DurabilityStatus> {
     const position = positionAfter(this.#batch, this.#index);
     if (position === undefined)
       throw new HighwaterError(
@@ -122,7 +122,7 @@ export class Receipt {
         'cannot wait for a record sent with acks none: its offset is unknown',
       );
     const { topicId, partition, storedLevel } = this.#batch;
-    const found = await storedLevel({ topicId, partition, ...position }, { acks }, limits);
+    const found = await storedLevel({ topicId, partition, ...position }, { acks }, options);
     if (found.isReached) return found;
     throw new HighwaterError(
       'ACK_TIMEOUT',

@@ -6,7 +6,7 @@ import {
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type QueueSettings, readQueueSettings } from '../../proto/model/queue-settings.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import type { CallLimits } from '../admin/admin-calls.ts';
+import type { RequestOptions } from '../admin/admin-calls.ts';
 import {
   type GroupReset,
   type GroupResetStep,
@@ -92,80 +92,84 @@ export interface QueueAdmin {
    * Creates a queue on existing topics.
    * @throws `QUEUE_EXISTS` if the name is taken, unless `ifNotExists` is set.
    */
-  createQueue(spec: QueueSpec, limits?: CallLimits): Promise<void>;
+  createQueue(spec: QueueSpec, options?: RequestOptions): Promise<void>;
   /** Changes the given settings of a queue, and leaves the others. */
-  alterQueue(name: string, changes: QueueConfig, limits?: CallLimits): Promise<void>;
+  alterQueue(name: string, changes: QueueConfig, options?: RequestOptions): Promise<void>;
   /** Lists the queues, including Kafka's share groups, sorted by name. */
-  listQueues(limits?: CallLimits): Promise<QueueSummary[]>;
+  listQueues(options?: RequestOptions): Promise<QueueSummary[]>;
   /** Returns a queue's settings, workers and counts. */
-  describeQueue(name: string, limits?: CallLimits): Promise<QueueInfo>;
+  describeQueue(name: string, options?: RequestOptions): Promise<QueueInfo>;
   /**
    * Restarts a queue at another position in one topic, to replay or discard jobs.
    * @throws `GROUP_NOT_EMPTY` while the queue has workers.
    */
-  resetQueue(name: string, reset: GroupReset, limits?: CallLimits): Promise<GroupResetStep[]>;
+  resetQueue(name: string, reset: GroupReset, options?: RequestOptions): Promise<GroupResetStep[]>;
   /**
    * Appends a queue's dead letters to the partitions that they came from, as new jobs. Other readers
    * of those topics see them too. It continues where the last redrive ended, and uses `<name>.redrive`
    * as a group and transactional ID to copy each letter once.
    */
-  redriveQueue(name: string, options?: RedriveOptions, limits?: CallLimits): Promise<RedriveResult>;
+  redriveQueue(
+    name: string,
+    selection?: RedriveOptions,
+    options?: RequestOptions,
+  ): Promise<RedriveResult>;
   /**
    * Deletes a queue's settings and progress, but not its topics.
    * @throws `GROUP_NOT_EMPTY` while the queue has workers.
    */
-  deleteQueue(name: string, limits?: CallLimits): Promise<void>;
+  deleteQueue(name: string, options?: RequestOptions): Promise<void>;
 }
 
 export function createQueueAdmin(context: ClientContext): QueueAdmin {
   const { calls } = context;
   return {
-    async createQueue(spec, limits) {
-      const { name, ifNotExists = false, ...options } = validateOptions(spec, 'queue');
+    async createQueue(spec, options) {
+      const { name, ifNotExists = false, ...settings } = validateOptions(spec, 'queue');
       checkQueueName(name);
-      const config = new Map([...creationDefaults, ...toSettingChanges(options).set]);
+      const config = new Map([...creationDefaults, ...toSettingChanges(settings).set]);
       try {
         await calls.change(
           queueService.createQueue,
           { requestId: calls.requestId(), name, config, validateOnly: false },
-          limits,
+          options,
         );
       } catch (caught) {
         if (!ifNotExists || HighwaterError.from(caught).code !== 'QUEUE_EXISTS') throw caught;
       }
     },
-    async alterQueue(name, changes, limits) {
+    async alterQueue(name, changes, options) {
       checkQueueName(name);
       await calls.change(
         queueService.alterQueue,
         { requestId: calls.requestId(), name, ...toSettingChanges(changes) },
-        limits,
+        options,
       );
     },
-    async listQueues(limits) {
+    async listQueues(options) {
       const found: QueueSummary[] = [];
       for (;;) {
         const page = await calls.call(
           queueService.listQueues,
           { after: found.at(-1)?.name ?? '' },
-          limits,
+          options,
         );
         for (const { name, config } of page.queues)
           found.push({ name, settings: readQueueSettings(config) });
         if (!page.hasMore) return found;
       }
     },
-    describeQueue: (name, limits) => describeQueue(context, name, limits),
-    resetQueue: (name, reset, limits = {}) => resetQueue(context, name, reset, limits),
-    redriveQueue: async (name, options = {}, limits = {}) =>
-      redrive(context, await describeQueue(context, name, limits), options, limits),
-    async deleteQueue(name, limits) {
+    describeQueue: (name, options) => describeQueue(context, name, options),
+    resetQueue: (name, reset, options = {}) => resetQueue(context, name, reset, options),
+    redriveQueue: async (name, selection = {}, options = {}) =>
+      redrive(context, await describeQueue(context, name, options), selection, options),
+    async deleteQueue(name, options) {
       try {
         const { revision } = await callCoordinator(
           context,
           queueService.deleteQueue,
           { requestId: calls.requestId(), name },
-          limits,
+          options,
         );
         await calls.awaitRevision(revision);
       } catch (caught) {
@@ -186,10 +190,10 @@ function callCoordinator<Request extends { readonly name: string }, Response>(
   context: ClientContext,
   method: UnaryMethod<Request, Response>,
   request: Request,
-  limits: CallLimits = {},
+  options: RequestOptions = {},
 ): Promise<Response> {
   checkQueueName(request.name);
-  return withGroupCoordinator(context, request.name, limits, (coordinator, timeoutMs) =>
+  return withGroupCoordinator(context, request.name, options, (coordinator, timeoutMs) =>
     coordinator.call(method, request, timeoutMs),
   );
 }
@@ -197,19 +201,19 @@ function callCoordinator<Request extends { readonly name: string }, Response>(
 async function describeQueue(
   context: ClientContext,
   name: string,
-  limits?: CallLimits,
+  options?: RequestOptions,
 ): Promise<QueueInfo> {
-  return toQueueInfo(await callCoordinator(context, queueService.describeQueue, { name }, limits));
+  return toQueueInfo(await callCoordinator(context, queueService.describeQueue, { name }, options));
 }
 
 async function resetQueue(
   context: ClientContext,
   name: string,
   reset: GroupReset,
-  limits: CallLimits,
+  options: RequestOptions,
 ): Promise<GroupResetStep[]> {
-  const { partitions } = await describeQueue(context, name, limits);
-  return withGroupCoordinator(context, name, limits, async (coordinator, timeoutMs, signal) => {
+  const { partitions } = await describeQueue(context, name, options);
+  return withGroupCoordinator(context, name, options, async (coordinator, timeoutMs, signal) => {
     const { positions } = await resolveReset(context, { reset, timeoutMs, signal });
     const { topic, dryRun } = reset;
     const offsets = positions.map(({ partition, start }) => ({

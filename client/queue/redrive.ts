@@ -8,7 +8,7 @@ import type { PartitionNumber, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { QueueSettings } from '../../proto/model/queue-settings.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
-import type { CallLimits } from '../admin/admin-calls.ts';
+import type { RequestOptions } from '../admin/admin-calls.ts';
 import { resolveReset, withGroupCoordinator } from '../admin/group-admin.ts';
 import type { ClientContext } from '../client-context.ts';
 import {
@@ -72,18 +72,18 @@ const maxChunkBytes = 1024 * 1024;
 export function redrive(
   context: ClientContext,
   queue: RedrivenQueue,
-  options: RedriveOptions,
-  limits: CallLimits,
+  selection: RedriveOptions,
+  options: RequestOptions,
 ): Promise<RedriveResult> {
   rejectUnknownOptions(
-    validateOptions(options, 'redrive'),
+    validateOptions(selection, 'redrive'),
     { limit: true, dryRun: true },
     'redrive',
   );
   const limit =
-    options.limit === undefined
+    selection.limit === undefined
       ? Number.POSITIVE_INFINITY
-      : validateCount(options.limit, 1, 'limit');
+      : validateCount(selection.limit, 1, 'limit');
   const { topics, deadLetter } = queue.settings;
   if (deadLetter === undefined)
     throw invalidRequest(
@@ -94,9 +94,9 @@ export function redrive(
       `queue "${queue.name}" lists no topics; add those that a redrive may write to its queue.topics setting`,
     );
   const group = `${queue.name}.redrive`;
-  return withGroupCoordinator(context, group, limits, async (coordinator, timeoutMs, signal) => {
+  return withGroupCoordinator(context, group, options, async (coordinator, timeoutMs, signal) => {
     const producer =
-      options.dryRun === true
+      selection.dryRun === true
         ? undefined
         : new Producer(
             context,

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { CallLimits } from '../../../client/admin/admin-calls.ts';
+import type { RequestOptions } from '../../../client/admin/admin-calls.ts';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -138,7 +138,7 @@ describe('admin calls during an outage', () => {
   });
 
   describe('with a hung partition leader', () => {
-    async function startDescribe(limits: CallLimits) {
+    async function startDescribe(limits: RequestOptions) {
       cluster.createTopic('bills', 2);
       const hw = await cluster.connect({ brokers: ['b1:9092'] });
       await cluster.run(hw.groups.reset('billing', { topic: 'bills', to: 'earliest' }));
