@@ -16,6 +16,12 @@ export type { LockGuard } from '../proto/model/locks.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
 export type { QueueSettings } from '../proto/model/queue-settings.ts';
 export type { Quota, QuotaLimits } from '../proto/model/quotas.ts';
+export type {
+  EffectiveTopicConfig,
+  ExplicitTopicConfig,
+  TopicConfig,
+} from '../proto/model/topic-config.ts';
+export type { TopicSettingName, TopicSettingValue } from '../proto/model/topic-settings.ts';
 export type { UserInfo } from '../proto/model/users.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
 export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
@@ -71,7 +77,6 @@ export type {
   PartitionInfo,
   ReplicaProgressInfo,
   SettingInfo,
-  SettingValue,
   TopicInfo,
   TopicSpec,
   TopicSummary,
@@ -130,7 +135,7 @@ export type {
   QueueSummary,
   QueueWorkerInfo,
 } from './queue/queue-admin.ts';
-export type { QueueConfig } from './queue/queue-config.ts';
+export type { QueueConfig, QueueSettingValue } from './queue/queue-config.ts';
 export type {
   JobHandler,
   QueueRunOptions,

@@ -80,7 +80,7 @@ export const tieredBench: Bench = {
 /** Counts CPU until the last upload. Elapsed time would include the S3 server, which shares the cores. */
 async function produce(ours: LoadCluster, topic: LoadTopic, count: number, isTiered: boolean) {
   await ours.client.admin.alterTopic(topic.topic, {
-    'remote.storage.enable': String(isTiered),
+    'remote.storage.enable': isTiered,
     'remote.upload.interval.ms': 1_000,
     'segment.bytes': 32 * MiB,
   });

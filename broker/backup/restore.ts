@@ -12,7 +12,8 @@ import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionNumber, type TopicId, type TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { restoreGuard } from '../../proto/model/restore.ts';
-import { readTopicSettings } from '../../proto/model/topic-settings.ts';
+import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
+import { explicitTopicSetting, readTopicSettings } from '../../proto/model/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import {
   type ArchivedLog,
@@ -119,7 +120,8 @@ export class Restore {
       await this.#commitOffsets(plan, topicId);
       await this.#target.setGuard(
         plan.name,
-        this.#options.overrides.get('guard.lock') ?? plan.source.config.get('guard.lock'),
+        explicitTopicSetting(this.#options.overrides, 'guard.lock') ??
+          explicitTopicSetting(plan.source.config, 'guard.lock'),
       );
       onRestored(plan);
     }
@@ -148,7 +150,11 @@ export class Restore {
       resumes: existing?.topicId,
       partitions: source.partitions,
       replicationFactor: Math.min(source.replicationFactor, this.#target.machineCount),
-      config: new Map([...source.config, ...overrides, ['guard.lock', guard]]),
+      config: new Map([
+        ...source.config,
+        ...overrides,
+        ...encodeTopicConfig({ 'guard.lock': guard }),
+      ]),
       // New records reuse the lost offsets, and a group that stayed beyond them would skip those records.
       offsets: committed.map((entry) => ({
         ...entry,

@@ -40,11 +40,8 @@ export class ClientRestoreTarget implements RestoreTarget {
   async findTopic(name: string): ReturnType<RestoreTarget['findTopic']> {
     const topicId = this.#client.context.metadata.view.topicsByName.get(name)?.topicId;
     if (topicId === undefined) return undefined;
-    const { settings } = await this.#client.admin.describeTopic(name, this.#limits);
-    return {
-      topicId,
-      guard: settings.find((setting) => setting.name === 'guard.lock')?.value ?? '',
-    };
+    const { config } = await this.#client.admin.describeTopic(name, this.#limits);
+    return { topicId, guard: config['guard.lock'] };
   }
 
   async createTopic(topic: NewTopic, validateOnly: boolean): Promise<TopicId> {

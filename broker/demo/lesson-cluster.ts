@@ -6,6 +6,7 @@
 import { openClient } from '../../client/client.ts';
 import { type Client, connect, type Producer, type ProducerOptions } from '../../client/index.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
+import type { TopicConfig } from '../../proto/model/topic-config.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
@@ -61,7 +62,7 @@ export class LessonCluster {
 
   /** Creates the lesson's topic, by default with one partition and three replicas. */
   async createTopic(
-    config: Readonly<Record<string, string>> = {},
+    config: TopicConfig = {},
     shape: { readonly partitions?: number; readonly replicationFactor?: number } = {},
   ): Promise<void> {
     const { partitions = 1, replicationFactor = 3 } = shape;

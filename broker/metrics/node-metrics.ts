@@ -130,7 +130,7 @@ function addMaintenanceCounters(registry: MetricsRegistry, node: NodeView): void
     ['compaction_bytes', 'Bytes processed by compaction.', 'compactedBytes'],
     ['compaction_records_dropped', 'Records removed by compaction.', 'recordsDropped'],
     ['scrubbed_bytes', 'Bytes re-read by the scrubber to detect corruption.', 'scrubbedBytes'],
-    ['log_damages_found', 'Logs in which the scrubber found corruption.', 'damagesFound'],
+    ['corrupt_logs', 'Logs in which the scrubber found corruption.', 'damagesFound'],
   ];
   for (const [name, help, key] of rows) {
     registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);

@@ -4,6 +4,7 @@ import type { OpenShareRequest } from '../../proto/generated/highwater/queue/v1/
 import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import {
@@ -39,7 +40,7 @@ interface QueueCoordinatorOptions extends CoordinatorOptions {
 const defaults = internalTopic(queuesTopic, 8, 4 * 1024 * 1024);
 const topic = {
   ...defaults,
-  config: new Map([...defaults.config, ['delete.retention.ms', '60000']]),
+  config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
 };
 
 export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueCoordinator {

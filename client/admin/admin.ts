@@ -1,4 +1,5 @@
 import type { TopicPartition } from '../../proto/model/ids.ts';
+import type { TopicConfig } from '../../proto/model/topic-config.ts';
 import type { ClientContext } from '../client-context.ts';
 import { createQueueAdmin, type QueueAdmin } from '../queue/queue-admin.ts';
 import {
@@ -41,7 +42,6 @@ import {
 } from './statistics.ts';
 import {
   type ListOptions,
-  type SettingValue,
   TopicAdmin,
   type TopicInfo,
   type TopicSpec,
@@ -77,11 +77,7 @@ export interface Admin extends QueueAdmin {
   /** Deletes a topic and all of its records. */
   deleteTopic(name: string, options?: RequestOptions): Promise<void>;
   /** Changes the given topic settings. A value of `undefined` resets a setting to its default. */
-  alterTopic(
-    name: string,
-    config: Readonly<Record<string, SettingValue | undefined>>,
-    options?: RequestOptions,
-  ): Promise<void>;
+  alterTopic(name: string, config: TopicConfig, options?: RequestOptions): Promise<void>;
   /**
    * Increases a topic's partition count. Existing records are not redistributed.
    *

@@ -4,6 +4,14 @@ import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts'
 import { isUnderReplicated, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId, TopicPartition } from '../../proto/model/ids.ts';
+import {
+  decodeTopicConfig,
+  type EffectiveTopicConfig,
+  type ExplicitTopicConfig,
+  encodeTopicConfig,
+  type TopicConfig,
+} from '../../proto/model/topic-config.ts';
+import type { TopicSettingName } from '../../proto/model/topic-settings.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -19,9 +27,6 @@ import {
   validatePartition,
 } from '../validation.ts';
 import type { AdminCalls, RequestOptions } from './admin-calls.ts';
-
-/** The value of a topic setting. It is converted to a string. */
-export type SettingValue = string | number | boolean;
 
 /** A topic to create. */
 export interface TopicSpec {
@@ -40,7 +45,7 @@ export interface TopicSpec {
    */
   readonly replicationFactor?: number;
   /** Topic settings by name, such as `retention.ms`. Omitted settings use their defaults. */
-  readonly config?: Readonly<Record<string, SettingValue>>;
+  readonly config?: TopicConfig;
   /**
    * The node IDs for each partition, preferred leader first. Overrides `partitions` and
    * `replicationFactor`.
@@ -113,13 +118,13 @@ export interface PartitionInfo {
   readonly waitingFor: string;
 }
 
-/** A topic setting. */
-export interface SettingInfo {
+/** A setting of a topic or broker. */
+export interface SettingInfo<Name extends string = string> {
   /** Setting name, such as `retention.ms`. */
-  readonly name: string;
+  readonly name: Name;
   /** The effective value. */
   readonly value: string;
-  /** False if the value was set explicitly for this topic. */
+  /** False if the value was set explicitly. */
   readonly isDefault: boolean;
   /** A description of the setting. */
   readonly description: string;
@@ -133,8 +138,10 @@ export interface TopicInfo {
   readonly name: string;
   /** The partitions, indexed by partition number. */
   readonly partitions: readonly PartitionInfo[];
-  /** All settings, including those left at their default. */
-  readonly settings: readonly SettingInfo[];
+  /** The value of each setting, including those left at their default. */
+  readonly config: EffectiveTopicConfig;
+  /** The same settings as text, with their descriptions and whether they are defaults. */
+  readonly settings: readonly SettingInfo<TopicSettingName>[];
 }
 
 /** Options for {@link Admin.listTopics}. */
@@ -164,7 +171,7 @@ export interface TopicSummary {
   /** Number of partitions with replicas missing from the ISR. */
   readonly underReplicated: number;
   /** The settings stored for the topic. */
-  readonly config: Readonly<Record<string, string>>;
+  readonly config: ExplicitTopicConfig;
 }
 
 /** Implements the topic methods of `Admin`, which documents them. */
@@ -214,9 +221,7 @@ export class TopicAdmin {
           assignment === undefined && factor !== undefined
             ? validateCount(factor, 1, 'replicationFactor')
             : 0,
-        config: new Map(
-          Object.entries(spec.config ?? {}).map(([key, value]) => [key, String(value)]),
-        ),
+        config: encodeTopicConfig(spec.config ?? {}),
         assignment: (assignment ?? []).map((nodes) => ({ replicas: nodes.map(validateNodeId) })),
         validateOnly: spec.validateOnly ?? false,
       },
@@ -233,17 +238,9 @@ export class TopicAdmin {
     );
   }
 
-  async alter(
-    name: string,
-    config: Readonly<Record<string, SettingValue | undefined>>,
-    options?: RequestOptions,
-  ): Promise<void> {
-    const set = new Map<string, string>();
-    const reset: string[] = [];
-    for (const [key, value] of Object.entries(config)) {
-      if (value === undefined) reset.push(key);
-      else set.set(key, String(value));
-    }
+  async alter(name: string, config: TopicConfig, options?: RequestOptions): Promise<void> {
+    const set = encodeTopicConfig(config);
+    const reset = Object.keys(config).filter((setting) => !set.has(setting));
     await this.#calls.change(
       adminService.alterTopic,
       { requestId: this.#calls.requestId(), name, set, reset },
@@ -265,8 +262,12 @@ export class TopicAdmin {
 
   async describe(name: string, options?: RequestOptions): Promise<TopicInfo> {
     const response = await this.#calls.call(adminService.describeTopic, { name }, options);
+    const settings = response.settings as TopicInfo['settings'];
+    const config = decodeTopicConfig(settings.map((setting) => [setting.name, setting.value]));
     return {
       ...response,
+      settings,
+      config: config as EffectiveTopicConfig,
       partitions: response.partitions.map((partition) => ({
         ...partition,
         leader: partition.leader,
@@ -344,6 +345,6 @@ function toSummary(topic: TopicView): TopicSummary {
     replicationFactor: first === undefined ? 0 : targetReplicas(first).length,
     offline: partitions.filter((partition) => partition.leader === undefined).length,
     underReplicated: partitions.filter(isUnderReplicated).length,
-    config: Object.fromEntries(topic.config),
+    config: decodeTopicConfig(topic.config),
   };
 }

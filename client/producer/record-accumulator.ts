@@ -15,6 +15,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { SequenceMap } from '../../proto/model/queue.ts';
+import { explicitTopicSetting } from '../../proto/model/topic-settings.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
@@ -334,7 +335,7 @@ export class RecordAccumulator {
   ): AppendResult {
     const expectedBytes = Math.max(batchHeaderBytes, partition.expectedBytes);
     const maxBytes = Number(
-      partition.topic.config.get('max.message.bytes') ?? defaultMaxMessageBytes,
+      explicitTopicSetting(partition.topic.config, 'max.message.bytes') ?? defaultMaxMessageBytes,
     );
     const open = partition.begin({
       acks,

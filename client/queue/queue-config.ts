@@ -1,8 +1,10 @@
 /** The typed options of a queue, and their translation to the settings that brokers store. */
 import type { QueueSettingName } from '../../proto/model/queue-settings.ts';
-import type { SettingValue } from '../admin/topic-admin.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
 import { rejectUnknownOptions, validateList, validateOptions } from '../validation.ts';
+
+/** The value of a queue setting. It is converted to a string. */
+export type QueueSettingValue = string | number | boolean;
 
 /** The settings of a queue. The defaults are those of {@link QueueAdmin.createQueue}. */
 export interface QueueConfig {
@@ -52,7 +54,7 @@ export interface QueueConfig {
    */
   readonly deadLetter?: string | undefined;
   /** Any settings by their stored names. `undefined` resets one to the broker's default. */
-  readonly config?: Readonly<Record<string, SettingValue | undefined>>;
+  readonly config?: Readonly<Record<string, QueueSettingValue | undefined>>;
 }
 
 /** The brokers default to Kafka's behaviour, which ignores due times and retries at once. */
@@ -88,7 +90,7 @@ export function toSettingChanges(options: QueueConfig): {
     'backoff',
   );
   validateList(topics ?? [], 'topics');
-  const named: Partial<Record<QueueSettingName, SettingValue | undefined>> = {
+  const named: Partial<Record<QueueSettingName, QueueSettingValue | undefined>> = {
     'queue.topics': topics?.map(topicNameOf).join(','),
     'share.auto.offset.reset': from,
     'share.delivery.count.limit': attempts,

@@ -9,7 +9,7 @@ await hw.admin.createTopic({
   name: 'orders',
   partitions: 6,
   replicationFactor: 3,
-  config: { 'min.insync.replicas': '2' },
+  config: { 'min.insync.replicas': 2 },
 });
 
 const producer = hw.producer({ acks: 'all' });

@@ -4,62 +4,46 @@
  * request for different behaviour is refused instead of ignored.
  */
 import { limits } from './limits.ts';
-import { maxInt64, type SettingDefinition } from './setting.ts';
+import { maxInt64, type SettingTable } from './setting.ts';
 
-function fixed(name: string, value: string, description: string): SettingDefinition {
-  return { name, type: { kind: 'fixed', value }, default: value, description };
+function fixed<Value extends string>(value: Value, description: string) {
+  return { type: { kind: 'fixed', value }, default: value, description } as const;
 }
 
-function flushInterval(name: string, min: number): SettingDefinition {
+function flushInterval(min: number) {
   return {
-    name,
     type: { kind: 'integer', min, max: Number.MAX_SAFE_INTEGER },
     default: maxInt64,
     description: 'Any interval is met by flush=ack, which flushes every write. Needs flush=ack.',
-  };
+  } as const;
 }
 
 const neverRecompressed = 'Brokers never recompress batches. Set the compression in the producer.';
 const automaticIndexes = 'Indexes are sized automatically.';
 
-export const kafkaTopicSettings: readonly SettingDefinition[] = [
-  fixed('compression.type', 'producer', neverRecompressed),
-  fixed('compression.gzip.level', '-1', neverRecompressed),
-  fixed('compression.lz4.level', '9', neverRecompressed),
-  fixed('compression.zstd.level', '3', neverRecompressed),
-  fixed('file.delete.delay.ms', '60000', 'Expired segments are deleted without a delay.'),
-  flushInterval('flush.messages', 1),
-  flushInterval('flush.ms', 0),
-  fixed('index.interval.bytes', '4096', automaticIndexes),
-  fixed('segment.index.bytes', '10485760', automaticIndexes),
-  fixed(
-    'max.compaction.lag.ms',
+export const kafkaDefinitions = {
+  'compression.type': fixed('producer', neverRecompressed),
+  'compression.gzip.level': fixed('-1', neverRecompressed),
+  'compression.lz4.level': fixed('9', neverRecompressed),
+  'compression.zstd.level': fixed('3', neverRecompressed),
+  'file.delete.delay.ms': fixed('60000', 'Expired segments are deleted without a delay.'),
+  'flush.messages': flushInterval(1),
+  'flush.ms': flushInterval(0),
+  'index.interval.bytes': fixed('4096', automaticIndexes),
+  'segment.index.bytes': fixed('10485760', automaticIndexes),
+  'max.compaction.lag.ms': fixed(
     maxInt64,
     'Compaction has no deadline. To run it sooner, lower segment.ms and min.cleanable.dirty.ratio.',
   ),
-  fixed(
-    'message.timestamp.after.max.ms',
-    String(limits.maxTimestampAheadMs),
+  'message.timestamp.after.max.ms': fixed(
+    `${limits.maxTimestampAheadMs}`,
     'Timestamps may be at most this far ahead of the broker.',
   ),
-  fixed('message.timestamp.before.max.ms', maxInt64, 'Timestamps may be of any age.'),
-  fixed('preallocate', 'false', 'Segments grow as they are written.'),
-  fixed('segment.jitter.ms', '0', 'Segments roll without jitter.'),
-  fixed(
-    'unclean.leader.election.enable',
+  'message.timestamp.before.max.ms': fixed(maxInt64, 'Timestamps may be of any age.'),
+  preallocate: fixed('false', 'Segments grow as they are written.'),
+  'segment.jitter.ms': fixed('0', 'Segments roll without jitter.'),
+  'unclean.leader.election.enable': fixed(
     'false',
     'Use unclean.recovery=longest to allow elections that may lose data.',
   ),
-];
-
-/** Describes a Kafka setting whose promise is broken by another setting of the same topic. */
-export function findSettingConflict(config: ReadonlyMap<string, string>): string | undefined {
-  const interval = ['flush.messages', 'flush.ms'].find(
-    (name) => (config.get(name) ?? maxInt64) !== maxInt64,
-  );
-  if (interval !== undefined && config.get('flush') === 'os')
-    return `${interval} needs flush=ack, but the topic has flush=os`;
-  if (config.has('unclean.leader.election.enable') && config.get('unclean.recovery') === 'longest')
-    return 'unclean.leader.election.enable=false contradicts unclean.recovery=longest; reset one of them';
-  return undefined;
-}
+} as const satisfies SettingTable;

@@ -5,8 +5,9 @@
 import {
   findSetting,
   listItems,
-  type SettingDefinition,
+  listSettings,
   type SettingError,
+  type SettingTable,
   validateSetting,
 } from './setting.ts';
 
@@ -95,13 +96,11 @@ const definitions = {
     description:
       'The topic that gets a copy of each dead record. It must exist, and you must be allowed to write to it.',
   },
-} as const satisfies Record<string, Omit<SettingDefinition, 'name'>>;
+} as const satisfies SettingTable;
 
 export type QueueSettingName = keyof typeof definitions;
 
-export const queueSettings: readonly SettingDefinition[] = Object.entries(definitions).map(
-  ([name, definition]) => ({ name, ...definition }),
-);
+export const queueSettings = listSettings(definitions);
 
 /** The parsed settings of one queue. */
 export interface QueueSettings {

@@ -15,7 +15,13 @@ export type SettingType =
   /** Only one value is supported. The setting's description says why. */
   | { readonly kind: 'fixed'; readonly value: string }
   /** `pattern` must match the whole value; `expected` describes it in error messages. */
-  | { readonly kind: 'text'; readonly pattern: RegExp; readonly expected: string };
+  | {
+      readonly kind: 'text';
+      readonly pattern: RegExp;
+      readonly expected: string;
+      /** Present if the value is a number, or else one of these keywords. */
+      readonly numberOr?: readonly string[];
+    };
 
 export type SettingUnit = 'ms' | 'bytes' | 'count';
 
@@ -27,6 +33,35 @@ export interface SettingDefinition {
   readonly description: string;
   /** The value is a comma-separated list. */
   readonly isList?: boolean;
+}
+
+/** Definitions by name. Declare a table `as const`, so that types can be derived from it. */
+export type SettingTable = Readonly<Record<string, Omit<SettingDefinition, 'name'>>>;
+
+export function listSettings<Table extends SettingTable>(
+  table: Table,
+): readonly (SettingDefinition & { readonly name: keyof Table })[] {
+  return Object.entries(table).map(([name, definition]) => ({ name, ...definition }));
+}
+
+/** The result of `parseSetting` for a setting of the given type. */
+export type ParsedSetting<Type extends SettingType> = Type extends { kind: 'integer' }
+  ? number
+  : Type extends { kind: 'boolean' }
+    ? boolean
+    : Type extends { values: readonly (infer Choice)[] }
+      ? Choice
+      : Type extends { numberOr: readonly (infer Keyword)[] }
+        ? number | Keyword
+        : Type extends { value: infer Only }
+          ? Only
+          : string;
+
+/** Parses a valid value. Integers are capped at 2^53 - 1, which is as good as unlimited. */
+export function parseSetting(type: SettingType, text: string): string | number | boolean {
+  if (type.kind === 'integer') return Math.min(Number(text), Number.MAX_SAFE_INTEGER);
+  if (type.kind === 'boolean') return text === 'true';
+  return type.kind === 'text' && type.numberOr?.includes(text) === false ? Number(text) : text;
 }
 
 /** Kafka's way to say "unlimited". Settings without an upper limit accept values up to this. */
@@ -91,7 +126,7 @@ export function validateSetting(
   setting: SettingDefinition,
   value: string,
 ): SettingError | undefined {
-  if (isValid(setting.type, value)) return undefined;
+  if (isValidSetting(setting.type, value)) return undefined;
   const reason = setting.type.kind === 'fixed' ? `. ${setting.description}` : '';
   return { name: setting.name, value, expected: describeSettingType(setting.type) + reason };
 }
@@ -114,7 +149,7 @@ export function formatSettingError(error: SettingError): string {
   return `invalid setting ${error.name}=${JSON.stringify(error.value)}: expected ${error.expected}`;
 }
 
-function isValid(type: SettingType, value: string): boolean {
+export function isValidSetting(type: SettingType, value: string): boolean {
   switch (type.kind) {
     case 'integer': {
       if (!/^-?\d{1,19}$/.test(value)) return false;

@@ -1,15 +1,21 @@
 /**
  * Topic settings, with Kafka's names and meanings where Kafka has an equivalent. Values are sent
- * and stored as strings; `readTopicSettings` is the only place that parses them.
+ * and stored as strings. The types of their names and values, including the client's, are derived
+ * from the table below.
  */
 import type { FlushMode } from './acks.ts';
-import { kafkaTopicSettings } from './kafka-settings.ts';
+import { kafkaDefinitions } from './kafka-settings.ts';
 import { limits } from './limits.ts';
 import {
   findSetting,
+  isValidSetting,
   listItems,
-  type SettingDefinition,
+  listSettings,
+  maxInt64,
+  type ParsedSetting,
+  parseSetting,
   type SettingError,
+  type SettingTable,
   validateSetting,
 } from './setting.ts';
 
@@ -17,23 +23,16 @@ const dayMs = 86_400_000;
 const MiB = 1024 * 1024;
 const unlimited = Number.MAX_SAFE_INTEGER;
 
-function duration(
-  name: string,
-  min: number,
-  value: number,
-  description: string,
-): SettingDefinition {
+function duration(min: number, value: number, description: string) {
   return {
-    name,
     type: { kind: 'integer', min, max: unlimited, unit: 'ms' },
     default: String(value),
-    description: description,
-  };
+    description,
+  } as const;
 }
 
-function throttledReplicas(side: 'leader' | 'follower', description: string): SettingDefinition {
+function throttledReplicas(description: string) {
   return {
-    name: `${side}.replication.throttled.replicas`,
     type: {
       kind: 'text',
       pattern: /^(\*|\d{1,9}:\d{1,10}(,\d{1,9}:\d{1,10}){0,9999})?$/,
@@ -42,155 +41,164 @@ function throttledReplicas(side: 'leader' | 'follower', description: string): Se
     isList: true,
     default: '',
     description,
-  };
+  } as const;
 }
 
-export const topicSettings: readonly SettingDefinition[] = [
-  duration(
-    'retention.ms',
+const appliedDefinitions = {
+  'retention.ms': duration(
     -1,
     7 * dayMs,
     'Records older than this may be deleted. -1 means no time limit.',
   ),
-  {
-    name: 'retention.bytes',
+  'retention.bytes': {
     type: { kind: 'integer', min: -1, max: unlimited, unit: 'bytes' },
     default: '-1',
     description:
       'Partition size above which the oldest records may be deleted. -1 means no size limit.',
   },
-  {
-    name: 'segment.bytes',
+  'segment.bytes': {
     type: { kind: 'integer', min: 4096, max: 2_147_483_647, unit: 'bytes' },
     default: String(128 * MiB),
     description: 'Size at which the log rolls to a new segment.',
   },
-  duration('segment.ms', 1000, 7 * dayMs, 'Age at which the log rolls to a new segment.'),
-  {
-    name: 'max.message.bytes',
+  'segment.ms': duration(1000, 7 * dayMs, 'Age at which the log rolls to a new segment.'),
+  'max.message.bytes': {
     type: { kind: 'integer', min: 1024, max: limits.maxBatchBytes, unit: 'bytes' },
     default: String(MiB),
     description: 'Maximum size of a record batch, after compression.',
   },
-  {
-    name: 'message.timestamp.type',
+  'message.timestamp.type': {
     type: { kind: 'choice', values: ['CreateTime', 'LogAppendTime'] },
     default: 'CreateTime',
     description:
       "Whether records keep the producer's timestamp (CreateTime) or get the time at which the leader appended them (LogAppendTime).",
   },
-  {
-    name: 'flush',
+  flush: {
     type: { kind: 'choice', values: ['ack', 'os'] },
     default: 'ack',
     description:
       "When a write counts as stored: after fdatasync (ack), or once it is in the page cache (os). With os, a power loss is treated as loss of the replica's storage.",
   },
-  {
-    name: 'min.insync.replicas',
+  'min.insync.replicas': {
     type: { kind: 'integer', min: 1, max: limits.maxReplicationFactor, unit: 'count' },
     default: '2',
     description:
       'Minimum ISR size for acks=all writes. Cannot exceed the replication factor; the default is 1 for topics with a single replica.',
   },
-  {
-    name: 'semi.sync.replicas',
-    type: { kind: 'text', pattern: /^(majority|\d{1,2})$/, expected: 'majority, or 0 to 32' },
+  'semi.sync.replicas': {
+    type: {
+      kind: 'text',
+      pattern: /^(majority|\d{1,2})$/,
+      expected: 'majority, or 0 to 32',
+      numberOr: ['majority'],
+    },
     default: 'majority',
     description:
       'Number of replicas that must store an acks=semi-sync write before it is acknowledged. 0 rejects such writes.',
   },
-  {
-    name: 'semi.sync.timeout.ms',
+  'semi.sync.timeout.ms': {
     type: { kind: 'integer', min: 1, max: 3_600_000, unit: 'ms' },
     default: '10000',
     description: 'How long an acks=semi-sync write waits for semi.sync.replicas.',
   },
-  {
-    name: 'semi.sync.on.timeout',
+  'semi.sync.on.timeout': {
     type: { kind: 'choice', values: ['fail', 'degrade'] },
     default: 'fail',
     description:
       'What happens after semi.sync.timeout.ms: the write fails (fail), or is acknowledged at acks=leader and reported as such (degrade).',
   },
-  {
-    name: 'kafka.acks.one',
+  'kafka.acks.one': {
     type: { kind: 'choice', values: ['leader', 'semi-sync'] },
     default: 'leader',
     description: 'The acknowledgement level that a Kafka client gets with acks=1.',
   },
-  {
-    name: 'replica.lag.time.max.ms',
+  'replica.lag.time.max.ms': {
     type: { kind: 'integer', min: 100, max: 3_600_000, unit: 'ms' },
     default: '5000',
     description: 'A follower that lags for longer than this is removed from the ISR.',
   },
-  throttledReplicas(
-    'follower',
+  'follower.replication.throttled.replicas': throttledReplicas(
     'Replicas that are throttled while they catch up from outside the ISR. Those that a reassignment adds always are.',
   ),
-  throttledReplicas('leader', 'Leaders that throttle all their followers outside the ISR.'),
-  {
-    name: 'unclean.recovery',
+  'leader.replication.throttled.replicas': throttledReplicas(
+    'Leaders that throttle all their followers outside the ISR.',
+  ),
+  'unclean.recovery': {
     type: { kind: 'choice', values: ['wait', 'longest'] },
     default: 'wait',
     description:
       'What to do when only suspect replicas (which may have lost data) are left: wait for another replica (wait), or elect the longest log and report the possible loss (longest).',
   },
-  {
-    name: 'cleanup.policy',
+  'cleanup.policy': {
     type: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
     isList: true,
     default: 'delete',
     description:
       'Delete old records by retention (delete), keep the latest record of each key (compact), or both.',
   },
-  duration(
-    'delete.retention.ms',
+  'delete.retention.ms': duration(
     0,
     dayMs,
     'How long compaction retains tombstones (records without a value).',
   ),
-  duration('min.compaction.lag.ms', 0, 0, 'Records younger than this are not compacted.'),
-  {
-    name: 'min.cleanable.dirty.ratio',
-    type: { kind: 'text', pattern: /^(0(\.\d{1,4})?|1(\.0{1,4})?)$/, expected: '0 to 1' },
+  'min.compaction.lag.ms': duration(0, 0, 'Records younger than this are not compacted.'),
+  'min.cleanable.dirty.ratio': {
+    type: {
+      kind: 'text',
+      pattern: /^(0(\.\d{1,4})?|1(\.0{1,4})?)$/,
+      expected: '0 to 1',
+      numberOr: [],
+    },
     default: '0.5',
     description: 'Fraction of the log that must be uncompacted before compaction runs.',
   },
-  {
-    name: 'remote.storage.enable',
-    type: { kind: 'choice', values: ['true', 'false'] },
+  'remote.storage.enable': {
+    type: { kind: 'boolean' },
     default: 'false',
     description:
       "Uploads the topic to the brokers' remote-storage, where retention.ms and retention.bytes then apply. A tiered topic cannot be changed back. A compacted topic is backed up instead, and stays on the brokers in full.",
   },
-  duration(
-    'local.retention.ms',
+  'local.retention.ms': duration(
     -2,
     -2,
     'In a tiered topic, uploaded records older than this may be deleted from the brokers. -2 means retention.ms, and -1 no time limit.',
   ),
-  {
-    name: 'local.retention.bytes',
+  'local.retention.bytes': {
     type: { kind: 'integer', min: -2, max: unlimited, unit: 'bytes' },
     default: '-2',
     description:
       'In a tiered topic, the replica size above which uploaded records may be deleted from the brokers. -2 means retention.bytes, and -1 no size limit.',
   },
-  duration(
-    'remote.upload.interval.ms',
+  'remote.upload.interval.ms': duration(
     100,
     60_000,
     'How long committed records of a tiered topic may wait to fill an object before they are uploaded. This limits what a restore loses.',
   ),
-  {
-    name: 'guard.lock',
+  'guard.lock': {
     type: { kind: 'text', pattern: /^[!-~]{0,249}$/, expected: 'a lock name, or empty' },
     default: '',
     description: 'If set, the topic refuses every write that is not guarded by this lock.',
   },
-];
+} as const satisfies SettingTable;
+
+const definitions = { ...appliedDefinitions, ...kafkaDefinitions };
+
+/** The name of a topic setting, such as `retention.ms`. */
+export type TopicSettingName = keyof typeof definitions;
+
+/** The parsed value of a topic setting: a number, a boolean, one of its choices or free text. */
+export type TopicSettingValue<Name extends TopicSettingName> = ParsedSetting<
+  (typeof definitions)[Name]['type']
+>;
+
+/** The settings that change how a topic works. */
+export const topicSettings = listSettings(appliedDefinitions);
+/** The settings that are accepted only so that Kafka's tools can send them. */
+export const kafkaTopicSettings = listSettings(kafkaDefinitions);
+/** Every setting that a topic may have. */
+export const acceptedTopicSettings = listSettings(definitions);
+
+type RetentionName = 'retention.ms' | 'retention.bytes';
 
 /** The parsed settings of one topic. */
 export interface TopicSettings {
@@ -233,36 +241,41 @@ export interface TopicSettings {
   readonly guardLock: string | undefined;
 }
 
-/** Every setting that a topic may have. */
-export const acceptedTopicSettings = [...topicSettings, ...kafkaTopicSettings];
-
-const byName = new Map(topicSettings.map((setting) => [setting.name, setting]));
-
 /** Validates one setting in isolation from the others. Returns undefined if it is valid. */
 export function validateTopicSetting(name: string, value: string): SettingError | undefined {
   const setting = findSetting(acceptedTopicSettings, name, value);
   return 'expected' in setting ? setting : validateSetting(setting, value);
 }
 
+/** Returns a setting's stored text, or undefined if the topic does not set it. */
+export function explicitTopicSetting(
+  config: ReadonlyMap<string, string>,
+  name: TopicSettingName,
+): string | undefined {
+  return config.get(name);
+}
+
+/** Parses one setting of a topic's config. A missing or invalid value gets the default. */
+export function readTopicSetting<Name extends TopicSettingName>(
+  config: ReadonlyMap<string, string>,
+  name: Name,
+): TopicSettingValue<Name> {
+  const { type, default: fallback } = definitions[name];
+  const text = config.get(name);
+  const isValid = text !== undefined && isValidSetting(type, text);
+  return parseSetting(type, isValid ? text : fallback) as TopicSettingValue<Name>;
+}
+
 /** Parses a topic's config. Unknown names are ignored and invalid values get the default. */
 export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSettings {
-  const text = (name: string): string => {
-    const setting = byName.get(name);
-    const configured = config.get(name);
-    const isValid =
-      setting !== undefined &&
-      configured !== undefined &&
-      validateSetting(setting, configured) === undefined;
-    return isValid ? configured : (setting?.default ?? '');
-  };
-  const number = (name: string): number => Math.min(Number(text(name)), unlimited);
-  const limit = (name: string): number | undefined => (number(name) < 0 ? undefined : number(name));
-  const semiSync = text('semi.sync.replicas');
-  const compacts = text('cleanup.policy').includes('compact');
-  const remoteStorage = text('remote.storage.enable') === 'true';
+  const read = <Name extends TopicSettingName>(name: Name) => readTopicSetting(config, name);
+  const limit = (name: RetentionName | `local.${RetentionName}`) =>
+    read(name) < 0 ? undefined : read(name);
+  const compacts = read('cleanup.policy').includes('compact');
+  const remoteStorage = read('remote.storage.enable');
   const isTiered = remoteStorage && !compacts;
-  const localLimit = (name: string): number | undefined =>
-    limit(isTiered && number(`local.${name}`) !== -2 ? `local.${name}` : name);
+  const localLimit = (name: RetentionName): number | undefined =>
+    limit(isTiered && read(`local.${name}`) !== -2 ? `local.${name}` : name);
   return {
     retentionMs: limit('retention.ms'),
     retentionBytes: limit('retention.bytes'),
@@ -270,30 +283,47 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     isTiered,
     localRetentionMs: localLimit('retention.ms'),
     localRetentionBytes: localLimit('retention.bytes'),
-    uploadIntervalMs: number('remote.upload.interval.ms'),
-    segmentBytes: number('segment.bytes'),
-    segmentMs: number('segment.ms'),
-    maxMessageBytes: number('max.message.bytes'),
-    usesLogAppendTime: text('message.timestamp.type') === 'LogAppendTime',
-    flush: text('flush') === 'os' ? 'os' : 'ack',
-    minInsyncReplicas: config.has('min.insync.replicas')
-      ? number('min.insync.replicas')
-      : undefined,
-    semiSyncReplicas: semiSync === 'majority' ? semiSync : Number(semiSync),
-    semiSyncTimeoutMs: number('semi.sync.timeout.ms'),
-    semiSyncOnTimeout: text('semi.sync.on.timeout') === 'degrade' ? 'degrade' : 'fail',
-    kafkaAcksOne: text('kafka.acks.one') === 'semi-sync' ? 'semi-sync' : 'leader',
-    maxLagTimeMs: number('replica.lag.time.max.ms'),
-    throttledFollowers: listItems(text('follower.replication.throttled.replicas')),
-    throttledLeaders: listItems(text('leader.replication.throttled.replicas')),
-    uncleanRecovery: text('unclean.recovery') === 'longest' ? 'longest' : 'wait',
+    uploadIntervalMs: read('remote.upload.interval.ms'),
+    segmentBytes: read('segment.bytes'),
+    segmentMs: read('segment.ms'),
+    maxMessageBytes: read('max.message.bytes'),
+    usesLogAppendTime: read('message.timestamp.type') === 'LogAppendTime',
+    flush: read('flush'),
+    minInsyncReplicas:
+      explicitTopicSetting(config, 'min.insync.replicas') !== undefined
+        ? read('min.insync.replicas')
+        : undefined,
+    semiSyncReplicas: read('semi.sync.replicas'),
+    semiSyncTimeoutMs: read('semi.sync.timeout.ms'),
+    semiSyncOnTimeout: read('semi.sync.on.timeout'),
+    kafkaAcksOne: read('kafka.acks.one'),
+    maxLagTimeMs: read('replica.lag.time.max.ms'),
+    throttledFollowers: listItems(read('follower.replication.throttled.replicas')),
+    throttledLeaders: listItems(read('leader.replication.throttled.replicas')),
+    uncleanRecovery: read('unclean.recovery'),
     compacts,
-    deletes: text('cleanup.policy').includes('delete'),
-    minDirtyRatio: number('min.cleanable.dirty.ratio'),
-    deleteRetentionMs: number('delete.retention.ms'),
-    minCompactionLagMs: number('min.compaction.lag.ms'),
-    guardLock: text('guard.lock') || undefined,
+    deletes: read('cleanup.policy').includes('delete'),
+    minDirtyRatio: read('min.cleanable.dirty.ratio'),
+    deleteRetentionMs: read('delete.retention.ms'),
+    minCompactionLagMs: read('min.compaction.lag.ms'),
+    guardLock: read('guard.lock') || undefined,
   };
+}
+
+/** Describes a Kafka setting whose promise is broken by another setting of the same topic. */
+export function findSettingConflict(config: ReadonlyMap<string, string>): string | undefined {
+  const explicit = (name: TopicSettingName) => explicitTopicSetting(config, name);
+  const interval = (['flush.messages', 'flush.ms'] as const).find(
+    (name) => (explicit(name) ?? maxInt64) !== maxInt64,
+  );
+  if (interval !== undefined && explicit('flush') === 'os')
+    return `${interval} needs flush=ack, but the topic has flush=os`;
+  if (
+    explicit('unclean.leader.election.enable') !== undefined &&
+    explicit('unclean.recovery') === 'longest'
+  )
+    return 'unclean.leader.election.enable=false contradicts unclean.recovery=longest; reset one of them';
+  return undefined;
 }
 
 /** Describes a local retention limit that exceeds the topic's total one. */

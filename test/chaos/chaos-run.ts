@@ -144,7 +144,7 @@ async function createTopics(client: Client): Promise<void> {
       name: level,
       partitions,
       replicationFactor,
-      config: { 'segment.bytes': String(128 * 1024) },
+      config: { 'segment.bytes': 128 * 1024 },
     });
 }
 

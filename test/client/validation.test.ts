@@ -186,7 +186,7 @@ describe('client argument validation', () => {
       ],
       [
         rejection(hw.groups.reset('billing', untyped(reset), untyped({ dryRun: true }))),
-        /^limits: .*"dryRun"; expected one of timeoutMs, signal$/,
+        /^options: .*"dryRun"; expected one of timeoutMs, signal$/,
       ],
       [
         rejection(hw.admin.drainBroker(1, untyped({ unde: true }))),

@@ -177,7 +177,7 @@ describe.skipIf(seaweedMissing)(seaweedMissing ?? 'with SeaweedFS', () => {
       'remote.upload.interval.ms': 2_000,
       'local.retention.bytes': localBytes / partitions.length,
       'segment.bytes': Math.max(2 ** 20, localBytes / 8),
-    };
+    } as const;
     await hw.admin.createTopic({
       name: topic,
       partitions: partitions.length,

@@ -5,7 +5,7 @@ import type { Producer } from '../../client/index.ts';
 import { expectLogsVerify, restart, startDiskCluster } from './disk-cluster.ts';
 import { startProduceWorkload } from './produce-workload.ts';
 
-const ballast = { name: 'ballast', partitions: 1, config: { 'segment.bytes': '4000000' } };
+const ballast = { name: 'ballast', partitions: 1, config: { 'segment.bytes': '4000000' } } as const;
 const value = Buffer.alloc(500_000);
 
 function sendBallast(producer: Producer): Promise<unknown> {

@@ -29,7 +29,7 @@ export class MixedWorkload {
   }
 
   static async begin(client: Client): Promise<MixedWorkload> {
-    const config = { 'cleanup.policy': 'compact', 'segment.bytes': '4096' };
+    const config = { 'cleanup.policy': 'compact', 'segment.bytes': '4096' } as const;
     await client.admin.createTopic({ name: compacted.topic, partitions: 1, config });
     return new MixedWorkload(client);
   }

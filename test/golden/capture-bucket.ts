@@ -5,8 +5,8 @@ const remote = {
   'remote.storage.enable': 'true',
   'remote.upload.interval.ms': '100',
   'retention.ms': '-1',
-};
-const cleanupPolicies = { tiered: 'delete', compacted: 'compact' };
+} as const;
+const cleanupPolicies = { tiered: 'delete', compacted: 'compact' } as const;
 
 /** Returns the objects by key. */
 export async function captureBucket(): Promise<ReadonlyMap<string, Buffer>> {

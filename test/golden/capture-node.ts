@@ -60,14 +60,14 @@ export async function writeNode(directory: string): Promise<NodeExpectation> {
 }
 
 async function fill(node: ProcessNode): Promise<NodeExpectation> {
-  const config = { 'retention.ms': '-1', 'segment.bytes': '1048576' };
+  const config = { 'retention.ms': '-1', 'segment.bytes': '1048576' } as const;
   const client = await connect({ brokers: [node.grpc] });
   try {
     const singleReplica = {
       partitions: 1,
       replicationFactor: 1,
       config: { 'min.insync.replicas': '1' },
-    };
+    } as const;
     await client.admin.createTopic({ ...singleReplica, name: topic });
     await client.admin.createTopic({ ...singleReplica, name: 'deleted' });
     await client.admin.alterTopic(topic, config);

@@ -11,7 +11,7 @@ const name = 'golden-queue';
 const topic = 'golden-jobs';
 const deadLetter = 'golden-dead';
 const transactionalId = 'golden-worker';
-const layout = { partitions: 1, replicationFactor: 1, config: { 'retention.ms': '-1' } };
+const layout = { partitions: 1, replicationFactor: 1, config: { 'retention.ms': '-1' } } as const;
 
 /** Populates the directory, and kills the node while a worker and a transaction are active. */
 export async function writeQueueNode(directory: string): Promise<void> {

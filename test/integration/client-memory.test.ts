@@ -25,7 +25,7 @@ beforeAll(async () => {
   cluster = await ProcessCluster.start({ nodes: 1 });
   hw = await connect({ brokers: cluster.brokers });
   const topic = { partitions: 1, replicationFactor: 1 };
-  const config = { 'min.insync.replicas': '1', flush: 'os' };
+  const config = { 'min.insync.replicas': '1', flush: 'os' } as const;
   await hw.admin.createTopic({ name: 'stored', ...topic, config });
   await hw.admin.createTopic({ name: 'hung', ...topic, config });
   const writer = hw.producer({ acks: 'leader' }).writer();

@@ -31,7 +31,7 @@ async function inCluster(
   try {
     await using cluster = await startCluster({ nodes: 3, settings, data: directory });
     await using client = await connect({ brokers: [...cluster.brokers] });
-    const all = { 'segment.bytes': '8192', 'replica.lag.time.max.ms': '500', ...config };
+    const all = { 'segment.bytes': '8192', 'replica.lag.time.max.ms': '500', ...config } as const;
     await client.admin.createTopic({
       name: place.topic,
       partitions: 1,

@@ -19,7 +19,7 @@ describe('a log that loses its tail while the node runs', () => {
     const producer = client.producer({ acks: 'all' });
     const value = Buffer.alloc(valueBytes);
     const send = () => time.complete(producer.send({ topic: 't', value }), 30_000);
-    const topic = { name: 't', partitions: 1, config: { 'segment.bytes': '4096' } };
+    const topic = { name: 't', partitions: 1, config: { 'segment.bytes': '4096' } } as const;
     await time.complete(client.admin.createTopic({ ...topic, replicationFactor: 3 }), 30_000);
     for (let sent = 0; sent < records; sent++) await send();
     const [placed] = cluster.partitions();
@@ -120,7 +120,7 @@ describe('a follower that finds corruption while its ISR expansion is in flight'
     const [controller, leader, follower] = cluster.nodes;
     if (controller === undefined || leader === undefined || follower === undefined)
       throw new Error('expected three nodes');
-    const config = { 'min.insync.replicas': '2', 'replica.lag.time.max.ms': '1000' };
+    const config = { 'min.insync.replicas': '2', 'replica.lag.time.max.ms': '1000' } as const;
     const topic = { name: 't', assignment: [[leader.id, follower.id]], config };
     await time.complete(client.admin.createTopic(topic), 30_000);
     const producer = client.producer({ acks: 'all' });

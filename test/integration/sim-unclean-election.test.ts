@@ -23,7 +23,7 @@ describe('a replica that rejoins after an unclean election', () => {
       for (let sent = 0; sent < records; sent++)
         await run(producer.send({ topic: 't', key: `${sent}`, value: 'v' }));
     };
-    const config = { 'min.insync.replicas': '1', ...settings };
+    const config = { 'min.insync.replicas': '1', ...settings } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]], config }));
     await write(5);
     survivor.kill();
@@ -92,7 +92,7 @@ describe('a replica that rejoins after an unclean election', () => {
   );
 
   it('backs up its compacted log when a power loss may have cost it records', async () => {
-    const settings = { 'cleanup.policy': 'compact', flush: 'os' };
+    const settings = { 'cleanup.policy': 'compact', flush: 'os' } as const;
     const { world, client, run, former, write, failOver, keptOffsets } =
       await aheadOfSurvivor(settings);
     await world.time.advance(15_000);
@@ -108,7 +108,7 @@ describe('a replica that rejoins after an unclean election', () => {
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
-    const config = { 'cleanup.policy': 'compact', flush: 'os' };
+    const config = { 'cleanup.policy': 'compact', flush: 'os' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
     const producer = client.producer({ acks: 'all' });
     await run(producer.send({ topic: 't', key: 'flushed', value: 'v' }));
@@ -136,7 +136,7 @@ describe('a replica that rejoins after an unclean election', () => {
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
-    const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '1' };
+    const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '1' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
     const send = () => run(client.producer().send({ topic: 't', key: 'k', value: 'v' }));
     await send();
@@ -157,7 +157,7 @@ describe('a replica that rejoins after an unclean election', () => {
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 30_000);
-    const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '2' };
+    const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '2' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
     const producer = client.producer();
     const send = () => run(producer.send({ topic: 't', value: Buffer.alloc(500_000) }));

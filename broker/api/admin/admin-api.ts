@@ -9,6 +9,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
+import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
@@ -143,7 +144,8 @@ export class AdminApi {
     if (kind === 'createTopic') this.#checkCreation(context, request as AdminChange<'createTopic'>);
     if (kind === 'alterUser')
       checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
-    if (newTopicSettings[kind]?.(request).get('remote.storage.enable') === 'true')
+    const config = newTopicSettings[kind]?.(request);
+    if (config !== undefined && readTopicSetting(config, 'remote.storage.enable'))
       await this.#prepareRemoteStorage(
         context,
         request as AdminChange<'createTopic' | 'alterTopic'>,

@@ -20,10 +20,9 @@ import { failureToError } from '../../../proto/model/failure.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
-import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import { kafkaTopicSettings, topicSettings } from '../../../proto/model/topic-settings.ts';
 import type { MetadataSource, PartitionImage } from '../../cluster/metadata-source.ts';
 import {
   type MeasurementDeadline,

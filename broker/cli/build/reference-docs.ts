@@ -6,10 +6,10 @@
 import { brokerSettings } from '../../../proto/model/broker-settings.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { kafkaTopicSettings } from '../../../proto/model/kafka-settings.ts';
 import { nodeSettings } from '../../../proto/model/node-settings.ts';
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import { describeSettingType, type SettingDefinition } from '../../../proto/model/setting.ts';
+import { kafkaTopicSettings } from '../../../proto/model/topic-settings.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { advertisedRoutes } from '../../listeners/kafka/routes.ts';
 import { nodeMetrics } from '../../metrics/node-metrics.ts';

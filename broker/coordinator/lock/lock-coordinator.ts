@@ -2,6 +2,7 @@
 
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
+import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   type CoordinatorOptions,
@@ -26,7 +27,7 @@ interface LockCoordinatorOptions
 const defaults = internalTopic(locksTopic, lockShardCount, 2 * 1024 * 1024);
 const topic = {
   ...defaults,
-  config: new Map([...defaults.config, ['delete.retention.ms', '60000']]),
+  config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
 };
 
 export function createLockCoordinator(options: LockCoordinatorOptions): LockCoordinator {

@@ -15,6 +15,7 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
@@ -81,13 +82,13 @@ export function internalTopic(
   partitions: number,
   segmentBytes: number,
 ): InternalTopic {
-  const config = new Map([
-    ['cleanup.policy', 'compact'],
-    ['retention.ms', '-1'],
-    ['retention.bytes', '-1'],
-    ['segment.bytes', String(segmentBytes)],
-    ['max.message.bytes', String(limits.maxCoordinatorBatchBytes)],
-  ]);
+  const config = encodeTopicConfig({
+    'cleanup.policy': 'compact',
+    'retention.ms': -1,
+    'retention.bytes': -1,
+    'segment.bytes': segmentBytes,
+    'max.message.bytes': limits.maxCoordinatorBatchBytes,
+  });
   return { name, partitions, config };
 }
 

@@ -33,7 +33,7 @@ export const isrLesson: Lesson = {
     // A dedicated controller is unaffected by throttling the links between brokers.
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
     const { client, target } = cluster;
-    await cluster.createTopic({ 'replica.lag.time.max.ms': String(maxLagMs) });
+    await cluster.createTopic({ 'replica.lag.time.max.ms': maxLagMs });
     const leader = (await cluster.leader()).id;
     const [first = 0, second = 0] = cluster.othersThan(leader);
     const sampler = new PartitionSampler(cluster, stage.recording);

@@ -23,7 +23,7 @@ export const semiSyncDegradeLesson: Lesson = {
     const { story, recording } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
     const { client, target, processes } = cluster;
-    const settings = { 'semi.sync.timeout.ms': String(timeoutMs) };
+    const settings = { 'semi.sync.timeout.ms': timeoutMs };
     await cluster.createTopic({ ...settings, 'semi.sync.on.timeout': 'degrade' });
     const leader = await cluster.leader();
     const followers = cluster.othersThan(leader.id);

@@ -7,6 +7,7 @@ import { type Client, connect, type Producer } from '../../../client/index.ts';
 import type { SampleTrafficView } from '../../../proto/console/messages.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicConfig } from '../../../proto/model/topic-config.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 
 const topic = 'sample-orders';
@@ -21,7 +22,7 @@ const config = {
   'replica.lag.time.max.ms': 2_000,
   'segment.bytes': 8 * 1024 * 1024,
   'retention.bytes': 32 * 1024 * 1024,
-};
+} satisfies TopicConfig;
 const sendEveryMs = 10;
 /** Sending pauses while this many records, about 10 MB, have not been read back. */
 const maxUnread = 50_000;

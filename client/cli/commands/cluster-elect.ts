@@ -396,10 +396,8 @@ interface ElectedPartition {
  * about the worst such partition, or undefined if there is none.
  */
 function minIsrWarning(topic: TopicInfo, elected: readonly ElectedPartition[]): string | undefined {
-  const { name, settings } = topic;
-  const configured = Number(
-    settings.find((setting) => setting.name === 'min.insync.replicas')?.value ?? 1,
-  );
+  const { name, config } = topic;
+  const configured = config['min.insync.replicas'];
   const [worst, ...others] = elected
     .map(({ state, responded }) => ({
       partition: state.partition,

@@ -17,7 +17,7 @@ import { backedUpOffsets, runHighwater } from '../../support/backup-commands.ts'
 
 const { root, dispose } = await scratch();
 const original = join(root, 'original');
-const remote = { 'remote.storage.enable': 'true', 'remote.upload.interval.ms': '100' };
+const remote = { 'remote.storage.enable': 'true', 'remote.upload.interval.ms': '100' } as const;
 /** Offset 0 is deleted, 2 is aborted, and 3 and 5 are markers. */
 const restoredRecords = ['1 plain', '4 committed', '6 last'];
 let ordersId = '';

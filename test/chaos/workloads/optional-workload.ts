@@ -31,7 +31,7 @@ export async function createWorkloadTopic(
   name: string,
   partitions: number,
 ): Promise<void> {
-  const config = { 'segment.bytes': String(128 * 1024) };
+  const config = { 'segment.bytes': 128 * 1024 };
   await client.admin.createTopic({ name, partitions, replicationFactor, config });
 }
 

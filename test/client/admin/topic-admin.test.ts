@@ -1,5 +1,13 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
+import { startCluster } from '../../../broker/testing/cluster.ts';
 import type { Client } from '../../../client/client.ts';
+import {
+  type Admin,
+  connect,
+  type TopicConfig,
+  type TopicInfo,
+  type TopicSpec,
+} from '../../../client/index.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
@@ -47,5 +55,64 @@ describe('Admin.deleteRecords', () => {
       code: 'UNKNOWN_TOPIC',
       message: 'topic "brief" was deleted',
     });
+  });
+});
+
+describe('topic settings', () => {
+  it('compile only with a known name and a value of its type', () => {
+    expectTypeOf<Required<TopicSpec>['config']>().toEqualTypeOf<TopicConfig>();
+    expectTypeOf<Admin['alterTopic']>().parameter(1).toEqualTypeOf<TopicConfig>();
+    expectTypeOf<'retention.ms' | 'compression.type'>().toExtend<keyof TopicConfig>();
+    expectTypeOf<'retention.msec'>().not.toExtend<keyof TopicConfig>();
+    expectTypeOf<1 | 1n | '-1' | undefined>().toExtend<TopicConfig['retention.ms']>();
+    expectTypeOf<'7d'>().not.toExtend<TopicConfig['retention.ms']>();
+    expectTypeOf<'compacted'>().not.toExtend<TopicConfig['cleanup.policy']>();
+    expectTypeOf<'all'>().not.toExtend<TopicConfig['semi.sync.replicas']>();
+    expectTypeOf<TopicConfig['preallocate']>().toEqualTypeOf<false | 'false' | undefined>();
+    expectTypeOf<Record<string, string>>().toExtend<TopicConfig>();
+  });
+
+  it('are described with types that can be passed to createTopic', () => {
+    type Described = TopicInfo['config'];
+    expectTypeOf<Described['retention.ms']>().toEqualTypeOf<number>();
+    expectTypeOf<Described['flush']>().toEqualTypeOf<'ack' | 'os'>();
+    expectTypeOf<Described['remote.storage.enable']>().toEqualTypeOf<boolean>();
+    expectTypeOf<Described['semi.sync.replicas']>().toEqualTypeOf<number | 'majority'>();
+    expectTypeOf<Described['flush.ms']>().toEqualTypeOf<number | undefined>();
+    expectTypeOf<Described>().toExtend<TopicConfig>();
+  });
+
+  it('come back parsed after they are set, reset and copied to another topic', async () => {
+    await using nodes = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: nodes.brokers });
+    const { admin } = client;
+    await admin.createTopic({
+      name: 'prices',
+      config: {
+        'retention.ms': 2n ** 63n - 1n,
+        'guard.lock': '7',
+        flush: 'os',
+        'segment.ms': undefined,
+      },
+    });
+    await admin.alterTopic('prices', { 'min.cleanable.dirty.ratio': '0.25', flush: undefined });
+
+    const explicit = {
+      'retention.ms': Number.MAX_SAFE_INTEGER,
+      'guard.lock': '7',
+      'min.cleanable.dirty.ratio': 0.25,
+    };
+    const listed = await admin.listTopics();
+    expect(listed.find(({ name }) => name === 'prices')?.config).toEqual(explicit);
+    const { config } = await admin.describeTopic('prices');
+    expect(config).toMatchObject({
+      ...explicit,
+      flush: 'ack',
+      'remote.storage.enable': false,
+      'semi.sync.replicas': 'majority',
+    });
+
+    await admin.createTopic({ name: 'copy', config });
+    expect((await admin.describeTopic('copy')).config).toEqual(config);
   });
 });

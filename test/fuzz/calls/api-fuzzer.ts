@@ -77,8 +77,12 @@ async function prepare(client: Client): Promise<void> {
     config: { 'guard.lock': restoreGuard(noTopicId) },
   });
   for (const [at, name] of topicNames.entries()) {
-    const policy = ['delete', 'compact', 'compact,delete'][at] ?? '';
-    const config = { 'cleanup.policy': policy, 'segment.bytes': '4096', 'retention.ms': '60000' };
+    const policy = (['delete', 'compact', 'compact,delete'] as const)[at];
+    const config = {
+      'cleanup.policy': policy,
+      'segment.bytes': '4096',
+      'retention.ms': '60000',
+    } as const;
     await client.admin.createTopic({ name, partitions: 3, config });
     await client.admin.createQueue({ name, topics: [name] });
   }

@@ -61,7 +61,7 @@ export async function fuzzNetwork({
     const node = cluster.node(1);
     const { pid } = node;
     await using client = await connect({ brokers: cluster.brokers });
-    const config = { 'min.insync.replicas': '1' };
+    const config = { 'min.insync.replicas': '1' } as const;
     await client.admin.createTopic({
       ...{ name: place.topic, config },
       partitions: 1,

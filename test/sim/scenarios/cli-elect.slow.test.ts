@@ -26,7 +26,7 @@ describe('cluster elect --leaderless', () => {
   async function twoNodesDown() {
     const { time, cluster, client, run, runCli } = await threeBrokers();
     const node = (id: number) => cluster.nodes[id - 1];
-    const config = { 'min.insync.replicas': '1' };
+    const config = { 'min.insync.replicas': '1' } as const;
     const leadersByTopic = { a: [2, 2, 3], b: [2] };
     for (const [name, leaders] of Object.entries(leadersByTopic))
       await run(
@@ -94,7 +94,7 @@ describe('cluster elect --leaderless', () => {
 
   it('elects no other replica when the best candidate dies after reporting its log end offset', async () => {
     const { time, cluster, client, run, runCli } = await threeBrokers();
-    const config = { 'min.insync.replicas': '1' };
+    const config = { 'min.insync.replicas': '1' } as const;
     await run(client.admin.createTopic({ name: 'a', config, assignment: [[2, 3, 4]] }));
     const producer = client.producer({ acks: 'all' });
     for (const id of [4, 3, 2]) {

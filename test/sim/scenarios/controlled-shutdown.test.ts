@@ -298,7 +298,7 @@ describe('a broker stopped while persisting its new broker epoch', () => {
     const { time } = world;
     const node = cluster.node(2);
     if (node?.running === undefined) throw new Error('the broker is not running');
-    const topic = { name: 't', assignment: [[2]], config: { flush: 'os' } };
+    const topic = { name: 't', assignment: [[2]], config: { flush: 'os' } } as const;
     await time.complete(client.admin.createTopic(topic), 30_000);
     await time.complete(client.producer().send({ topic: 't', value: 'v' }), 30_000);
     const epoch = () =>

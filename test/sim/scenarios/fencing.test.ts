@@ -117,7 +117,7 @@ describe('a replaced leader that is unfenced before its metadata catches up', ()
       openClient(cluster.clientRuntime('near'), { brokers }),
       1_000,
     );
-    const topic = { name: 't', assignment: [[leader, active]], config: { flush: 'os' } };
+    const topic = { name: 't', assignment: [[leader, active]], config: { flush: 'os' } } as const;
     await time.complete(client.admin.createTopic(topic), 30_000);
     const producer = client.producer({ acks: 'leader' });
     const write = () => time.complete(producer.send({ topic: 't', value: 'v' }), 10_000);

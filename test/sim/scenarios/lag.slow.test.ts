@@ -103,7 +103,7 @@ describe('consumer group lag', () => {
         'cleanup.policy': 'compact',
         'segment.ms': 1_000,
         'min.cleanable.dirty.ratio': 0,
-      };
+      } as const;
       await client.admin.createTopic({ name: 't', partitions: 1, config });
       await client.groups.reset('g', { topic: 't', to: 'earliest' });
       const producer = client.producer();
@@ -132,7 +132,7 @@ describe('a stale high watermark after a full outage', () => {
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
     // With the default recovery policy, the election would wait for node 4.
-    const config = { 'min.insync.replicas': 3, 'unclean.recovery': 'longest' };
+    const config = { 'min.insync.replicas': 3, 'unclean.recovery': 'longest' } as const;
     await run(client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3, config }));
     await run(client.groups.reset('g', { topic: 't', to: 'earliest' }));
     const producer = client.producer({ acks: 'all' });
@@ -197,7 +197,7 @@ describe('a follower catching up from before the current epoch', () => {
     const [[, follower] = []] = await run(
       measureProgress([leader], measurementDeadline(world.time.clock, 3_000)),
     );
-    expect(follower).toMatchObject({ nodeId: 3, logEnd: 1, storedEnd: 1 });
+    expect(follower).toMatchObject({ nodeId: 3, logEndOffset: 1, storedEnd: 1 });
     expect(follower?.lagBytes).toSatisfy((bytes: number) => bytes > 0 && bytes < 1_000);
   });
 });

@@ -167,7 +167,7 @@ describe('an offset beyond the log end that a deposed leader reports', () => {
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
     const open = (host: string) =>
       run(openClient(cluster.clientRuntime(`c-${host}`), { brokers: [`${host}:9092`] }));
-    const config = { 'min.insync.replicas': '1' };
+    const config = { 'min.insync.replicas': '1' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]], config }));
     await run(client.producer().send({ topic: 't', value: 'a' }));
     const staleClient = await open('host-2');

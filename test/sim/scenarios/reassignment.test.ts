@@ -125,7 +125,7 @@ describe('a reassignment throttled below the retention rate', () => {
     for (const node of cluster.nodes) node.start();
     await time.advance(2_000);
     const client = await time.complete(connectClient(cluster), 30_000);
-    const config = { 'segment.bytes': '500000', 'retention.bytes': '3000000' };
+    const config = { 'segment.bytes': '500000', 'retention.bytes': '3000000' } as const;
     await time.complete(client.admin.createTopic({ name: 't', assignment: [[1]], config }), 30_000);
     writeSteadily(world, client, 't', 100);
     await time.advance(3_000);

@@ -46,7 +46,7 @@ describe('replicating a compacted log again after possible data loss', () => {
     // Delay metadata, so that the follower sees the config change only after joining the ISR.
     network.setDelay(controller.id, second.id, { latencyMs: 300, jitterMs: 0 });
     const before = state()?.partitionEpoch;
-    const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '1' };
+    const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '1' } as const;
     admin.alterTopic('t', config).catch(() => undefined);
     await until(() => state()?.partitionEpoch !== before);
     network.healAll();
@@ -103,7 +103,7 @@ describe('a broker that lost its page cache', () => {
         connectTimeoutMs: 20_000,
       });
       await world.sleep(1_000);
-      const config = { flush: 'os', 'min.insync.replicas': '2' };
+      const config = { flush: 'os', 'min.insync.replicas': '2' } as const;
       await client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 2, config });
       const producer = client.producer({ acks: 'all' });
       for (let sent = 0; sent < records; sent++) await producer.send({ topic: 't', value: 'v' });
@@ -182,7 +182,7 @@ describe('a replica with possible data loss whose ISR entry and exit arrive in o
     for (const node of cluster.nodes) node.start();
     await time.advance(2_000);
     const client = await run(connectClient(cluster));
-    const config = { flush: 'os', 'min.insync.replicas': '2' };
+    const config = { flush: 'os', 'min.insync.replicas': '2' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[leader.id, late.id]], config }));
     await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' }));
 

@@ -16,7 +16,7 @@ const tiered = {
   'remote.storage.enable': 'true',
   'remote.upload.interval.ms': '100',
   'local.retention.ms': '0',
-};
+} as const;
 const reserveBytes = 8 * 1024 * 1024;
 const forbidden = { appliedAfterMs: undefined, respondsAfterMs: 1, failure: 'denied' } as const;
 

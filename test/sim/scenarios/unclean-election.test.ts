@@ -14,7 +14,7 @@ describe('unclean.recovery=longest', () => {
     );
     const { time } = world;
     const producer = client.producer({ acks: 'all' });
-    const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' };
+    const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' } as const;
     for (const name of ['t', 'other']) {
       const topic = { name, partitions: 1, replicationFactor: 2, config };
       await time.complete(client.admin.createTopic(topic), 30_000);
@@ -49,7 +49,7 @@ describe('unclean.recovery=longest', () => {
     const { time } = world;
     const producer = client.producer({ acks: 'all' });
     const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
-    const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' };
+    const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' } as const;
     const topic = { name: 't', partitions: 1, replicationFactor: 3, config };
     await time.complete(client.admin.createTopic(topic), 30_000);
     for (let sent = 0; sent < records; sent++) await send();
@@ -162,7 +162,7 @@ describe('a corrupt replica that is the last one left', () => {
     const { time } = world;
     const producer = client.producer({ acks: 'all' });
     const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
-    const config = { 'min.insync.replicas': '1' };
+    const config = { 'min.insync.replicas': '1' } as const;
     const topic = { name: 't', partitions: 1, replicationFactor: 2, config };
     await time.complete(client.admin.createTopic(topic), 30_000);
     for (let sent = 0; sent < records; sent++) await send();
@@ -202,7 +202,7 @@ describe('a corrupt replica that is the last one left', () => {
 });
 
 describe('a replica whose log starts beyond the end of the new leader', () => {
-  it.each(['delete', 'compact,delete'])(
+  it.each(['delete', 'compact,delete'] as const)(
     "copies the leader's whole log with cleanup.policy=%s",
     async (policy) => {
       const roles = ['controller', 'broker', 'broker'] as const;
@@ -210,7 +210,7 @@ describe('a replica whose log starts beyond the end of the new leader', () => {
       const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
       const write = (key: string) => run(client.producer().send({ topic: 't', key, value: key }));
       const target = { topic: 't', partition: 0 };
-      const config = { 'cleanup.policy': policy, 'min.insync.replicas': '1' };
+      const config = { 'cleanup.policy': policy, 'min.insync.replicas': '1' } as const;
       await run(client.admin.createTopic({ name: 't', assignment: [[2, 3]], config }));
       await write('kept');
       cluster.node(3)?.kill();

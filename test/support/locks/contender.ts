@@ -25,7 +25,7 @@ export interface ContenderOptions {
 
 /** Creates the guarded topic and, by using the lock, the coordinators' topic. */
 export async function prepareContention(client: Client, replicationFactor: number): Promise<void> {
-  const config = { 'guard.lock': contendedLock, 'replica.lag.time.max.ms': '1000' };
+  const config = { 'guard.lock': contendedLock, 'replica.lag.time.max.ms': '1000' } as const;
   await client.admin.createTopic({ name: guardedTopic, partitions, replicationFactor, config });
   await client.locks.describe(contendedLock);
 }

@@ -14,7 +14,10 @@ import {
   type SettingDefinition,
   type SettingDescription,
 } from '../../../../proto/model/setting.ts';
-import { acceptedTopicSettings } from '../../../../proto/model/topic-settings.ts';
+import {
+  acceptedTopicSettings,
+  type TopicSettingName,
+} from '../../../../proto/model/topic-settings.ts';
 import type { BrokerConfig } from '../../../api/admin/admin-api.ts';
 
 export type ConfigEntry = ElementOf<
@@ -31,7 +34,7 @@ interface Synonym {
 }
 
 /** The broker settings that hold the defaults of topic settings in Kafka. */
-const brokerNames = new Map([
+const brokerNames: ReadonlyMap<string, string> = new Map<TopicSettingName, string>([
   ['cleanup.policy', 'log.cleanup.policy'],
   ['compression.type', 'compression.type'],
   ['delete.retention.ms', 'log.cleaner.delete.retention.ms'],

@@ -14,11 +14,12 @@ import {
   topicNameExpected,
 } from '../../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
-import { findSettingConflict } from '../../../../proto/model/kafka-settings.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { formatSettingError } from '../../../../proto/model/setting.ts';
 import {
+  explicitTopicSetting,
   findRetentionConflict,
+  findSettingConflict,
   readTopicSettings,
   validateTopicSetting,
 } from '../../../../proto/model/topic-settings.ts';
@@ -184,8 +185,8 @@ export function validateConfig(
     );
   const conflict = findSettingConflict(config) ?? findRetentionConflict(readTopicSettings(config));
   if (conflict !== undefined) return rejected('INVALID_CONFIG', conflict);
-  for (const name of ['min.insync.replicas', 'semi.sync.replicas']) {
-    const value = config.get(name);
+  for (const name of ['min.insync.replicas', 'semi.sync.replicas'] as const) {
+    const value = explicitTopicSetting(config, name);
     if (value === undefined || value === 'majority' || Number(value) <= replicas) continue;
     const min = name === 'min.insync.replicas' ? 1 : 0;
     const text = `invalid value ${value} for ${name}; expected ${min} to ${replicas}, the replication factor`;

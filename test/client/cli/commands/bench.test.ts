@@ -15,7 +15,7 @@ let cluster: Cluster;
 beforeAll(async () => {
   cluster = await startCluster({ nodes: 1 });
   await using client = await connect({ brokers: cluster.brokers });
-  const config = { 'min.insync.replicas': '1' };
+  const config = { 'min.insync.replicas': '1' } as const;
   await client.admin.createTopic({ name: 'load', partitions: 2, replicationFactor: 1, config });
 });
 afterAll(() => cluster.close());

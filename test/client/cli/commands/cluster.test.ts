@@ -14,7 +14,7 @@ describe('highwater cluster', () => {
   test('remove succeeds once the broker is unregistered, and rejects an unknown broker', async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
-    const config = { 'min.insync.replicas': '1' };
+    const config = { 'min.insync.replicas': '1' } as const;
     await client.admin.createTopic({ name: 'orders', partitions: 2, replicationFactor: 1, config });
     const removed = await runJson(cluster.brokers, clusterRemoveCommand, '2');
     expect(removed.err).toContain('still holds 1 replica');

@@ -66,6 +66,6 @@ describe('highwater group list and describe', () => {
     });
     for await (const _ of consumer) break;
     const { out } = await runJson(cluster.brokers, groupDescribeCommand, 'billing', '--members');
-    expect(JSON.parse(out)).toMatchObject({ client: 'invoicer', host: '127.0.0.1' });
+    expect(JSON.parse(out)).toMatchObject({ clientId: 'invoicer', clientHost: '127.0.0.1' });
   });
 });

@@ -127,7 +127,7 @@ describe('highwater topic', () => {
     await client.admin.createTopic({ name: 'orders', config: { 'retention.ms': 100_000 } });
     await client.producer().send({ topic: 'orders', value: 'pen' });
     const { out } = await runJson(real.brokers, topicDescribeCommand, 'orders');
-    expect(out).toMatch(/"start":0,"watermark":1,"bytes":[1-9]/);
+    expect(out).toMatch(/"start":0,"highWatermark":1,"bytes":[1-9]/);
     const rows = out
       .trim()
       .split('\n')

@@ -84,7 +84,7 @@ export class SimQueues {
       partitions: 1,
       replicationFactor: Math.min(3, this.#cluster.swarm.machines ?? brokers.length),
       config: { 'replica.lag.time.max.ms': '1000' },
-    };
+    } as const;
     const [jobs] = await Promise.all([
       client.admin.createTopic({ name: queueTopics.jobs, ...layout }),
       client.admin.createTopic({ name: queueTopics.dead, ...layout }),
