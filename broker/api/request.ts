@@ -1,6 +1,6 @@
 /** The types that all operations share: the request context, streams and the sizes of results. */
 
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { Failure } from '../../proto/model/failure.ts';
 import type { Principal } from '../security/authenticator.ts';
 

@@ -7,10 +7,8 @@
 import type {
   ConsumerLag,
   ConsumerPosition,
-} from '../../proto/generated/highwater/peer/v1/telemetry.ts';
-import {
   ReadTelemetryResponse,
-  type TopicTelemetry,
+  TopicTelemetry,
 } from '../../proto/generated/highwater/peer/v1/telemetry.ts';
 import { PeerClient, type PeerClientOptions, serveMethod } from '../../proto/link/calls.ts';
 import { telemetryMethods } from '../../proto/link/methods.ts';
@@ -49,7 +47,7 @@ export class PeerTelemetry {
     this.#options = options;
     this.#peers = new PeerClient(options);
     const calls = new Map([
-      serveMethod(telemetryMethods.readTelemetry, async () => options.readLocal()),
+      serveMethod(telemetryMethods.readTelemetry, () => Promise.resolve(options.readLocal())),
       serveMethod(telemetryMethods.measureLag, async ({ positions }) => ({
         lags: (await options.lagMeter?.measure(positions)) ?? [],
       })),

@@ -79,7 +79,6 @@ export class LockRouter {
   ): Promise<Response & { readonly sentAtMs: number }> {
     const {
       runtime: { clock, random },
-      metadata,
       log,
     } = this.#context;
     const startMs = clock.now();

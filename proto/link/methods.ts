@@ -104,5 +104,5 @@ function defineMethods<Rows extends Record<string, Row<unknown, unknown>>>(
   });
   const numbers = new Set(Object.values(rows).map(([number]) => number));
   invariant(numbers.size === methods.length, `two ${stream} methods have the same number`);
-  return Object.fromEntries(methods);
+  return Object.fromEntries(methods) as Methods<Rows>;
 }

@@ -1,13 +1,11 @@
 /** Enforces fencing tokens on a partition's leader. `core/token-floors.ts` explains why it is safe. */
 
-import { brokerMethods } from '../../../proto/link/methods.ts';
-import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
-import type { LockCoordinator } from '../../coordinator/lock/lock-coordinator.ts';
+import { type LockCoordinator, verifyLockToken } from '../../coordinator/lock/lock-coordinator.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Admission } from '../admission.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
@@ -87,9 +85,7 @@ export class GuardVerifier {
     try {
       // Creates `__locks` if no lock was ever taken, so that a made-up token gets a definite error.
       await lockCoordinator.findAll();
-      await calls.toCoordinator(locksTopic, guard.name, brokerMethods.verifyLockToken, guard, {
-        timeoutMs: verifyTimeoutMs,
-      });
+      await verifyLockToken(calls, guard, verifyTimeoutMs);
       floor.admit(guard.token);
     } finally {
       this.#pending--;

@@ -2,6 +2,7 @@
 
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
+import type { LockGuard } from '../../../proto/model/locks.ts';
 import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
@@ -45,4 +46,15 @@ export function createLockCoordinator(options: LockCoordinatorOptions): LockCoor
     return {};
   });
   return runtime;
+}
+
+/** Asks a lock's coordinator whether a token is current. Fails with LOCK_LOST if it is not. */
+export function verifyLockToken(
+  calls: BrokerCalls,
+  guard: LockGuard,
+  timeoutMs: number,
+): Promise<unknown> {
+  return calls.toCoordinator(locksTopic, guard.name, brokerMethods.verifyLockToken, guard, {
+    timeoutMs,
+  });
 }

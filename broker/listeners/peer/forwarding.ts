@@ -5,7 +5,7 @@
  */
 
 import type { Failure as WireFailure } from '../../../proto/generated/highwater/v1/common.ts';
-import * as produceWire from '../../../proto/generated/highwater/v1/produce.ts';
+import type * as produceWire from '../../../proto/generated/highwater/v1/produce.ts';
 import { malformedResponse, PeerClient } from '../../../proto/link/calls.ts';
 import { brokerMethods, type PeerMethod } from '../../../proto/link/methods.ts';
 import {

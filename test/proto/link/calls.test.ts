@@ -76,7 +76,7 @@ describe('typed calls between nodes', () => {
     peers.disconnect();
     for (const request of ['a', 'b']) expect(await call(writeMarker, request)).toBe(request);
     expect(await pending).toMatchObject({
-      message: expect.stringContaining('broker 2 closed before it responded to WriteMarker'),
+      message: 'the link to broker 2 closed before it responded to WriteMarker (reason: local)',
       outcome: 'maybe-written',
     });
     expect(opened).toHaveLength(2);
