@@ -11,7 +11,7 @@ import type { PeerMethod } from '../../proto/link/methods.ts';
 import { acceptRequests, type LinkCallHandler, noResponse } from '../../proto/link/requests.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
@@ -99,7 +99,7 @@ export class BrokerCalls {
    * missing from this broker's metadata counts as leaderless, because the metadata may be behind.
    */
   toLeader<Request, Response>(
-    { topicId, partition }: { readonly topicId: TopicId; readonly partition: PartitionNumber },
+    { topicId, partition }: TopicIdPartition,
     method: PeerMethod<Request, Response>,
     request: Request,
     options: BrokerCallOptions,

@@ -75,7 +75,7 @@ function spawnMember(addresses: readonly string[], onHandled: (id: string) => vo
 async function waitForAssignment(hw: Client, members: number): Promise<void> {
   for (;;) {
     const state = await hw.groups.describe(group).catch(() => undefined);
-    const partitions = new Set(state?.members.flatMap((info) => info.held));
+    const partitions = new Set(state?.members.flatMap((info) => info.owned));
     if (state?.members.length === members && partitions.size === 6) return;
     await sleep(50);
   }

@@ -190,7 +190,7 @@ describe('client argument validation', () => {
       ],
       [
         rejection(hw.admin.drainBroker(1, untyped({ unde: true }))),
-        /^drain: .*"unde"; expected undo$/,
+        /^drainBroker: .*"unde"; expected undo$/,
       ],
     ];
     for (const [call, message] of rejected)

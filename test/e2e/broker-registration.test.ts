@@ -84,7 +84,7 @@ describe('broker removal', () => {
     expect(await hw.admin.removeBroker(2)).toEqual({ replicasLeft: 0, blockedReplicas: [] });
     await using viaRemoved = await connect({ brokers: [cluster.brokers[1] ?? ''] });
     expect(await viaRemoved.admin.decommissionProgress(2)).toMatchObject({
-      isLeaving: true,
+      isRequested: true,
       replicasLeft: 0,
     });
     await expect.poll(readiness).toContain('does not know this broker any more');

@@ -1,6 +1,5 @@
 /** The detail page of a partition: replica progress, leader and ISR history, and events. */
 import { useEffect } from 'preact/hooks';
-import type { TopicPartition } from '../../../proto/model/ids.ts';
 import { EventList } from '../components/event-list.tsx';
 import { Empty, HealthPill, Page, Panel, Tile } from '../components/layout.tsx';
 import { LineChart } from '../components/line-chart.tsx';
@@ -24,7 +23,13 @@ interface Props {
   readonly view: PartitionView;
 }
 
-export function PartitionPage({ topic, partition }: TopicPartition) {
+export function PartitionPage({
+  topic,
+  partition,
+}: {
+  readonly topic: string;
+  readonly partition: number;
+}) {
   const name = `${topic}/${partition}`;
   const view = store.cluster.ordered.find(({ key }) => key === name);
   useEffect(() => {

@@ -17,7 +17,7 @@ function event(details: Record<string, string>, kind = 'leader-elected') {
 describe('parseElection', () => {
   it('parses the leader, the epoch and every election report', () => {
     const seen = parseElection(
-      event({ leader: '3', leaderEpoch: '5', answers: '1: epoch 4 end 90, 3: epoch 4 end 100' }),
+      event({ leader: '3', leaderEpoch: '5', reports: '1: epoch 4 end 90, 3: epoch 4 end 100' }),
     );
     expect(seen).toEqual({
       leader: 3,
@@ -31,14 +31,14 @@ describe('parseElection', () => {
   });
 
   it('ranks reports by epoch, then end offset, and ignores suspect replicas', () => {
-    const answers = '1: epoch 4 end 90, 2: epoch 9 end 900 suspect, 3: epoch 3 end 100';
-    expect(parseElection(event({ leader: '3', leaderEpoch: '5', answers }))?.best).toBe(1);
+    const reports = '1: epoch 4 end 90, 2: epoch 9 end 900 suspect, 3: epoch 3 end 100';
+    expect(parseElection(event({ leader: '3', leaderEpoch: '5', reports }))?.best).toBe(1);
   });
 
   it('accepts any of the tied replicas as the winner', () => {
-    const answers = '1: epoch 4 end 90, 3: epoch 4 end 90';
+    const reports = '1: epoch 4 end 90, 3: epoch 4 end 90';
     for (const leader of ['1', '3'])
-      expect(parseElection(event({ leader, leaderEpoch: '5', answers }))?.best).toBe(
+      expect(parseElection(event({ leader, leaderEpoch: '5', reports }))?.best).toBe(
         Number(leader),
       );
   });
