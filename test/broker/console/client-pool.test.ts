@@ -134,6 +134,6 @@ function createPool({ brokers }: Cluster, settings: Readonly<Record<string, stri
 }
 
 function pem(name: string): string {
-  const url = new URL(`../../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url);
+  const url = new URL(`../../proto/rpc/grpc/certificates/${name}.pem`, import.meta.url);
   return fileURLToPath(url);
 }
