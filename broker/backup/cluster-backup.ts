@@ -1,4 +1,5 @@
 /** The objects under `backups/<cluster ID>/`: their keys, their checksums and their fencing. */
+
 import { asBuffer } from '../../proto/codegen/runtime.ts';
 import {
   LogCopy,
@@ -11,14 +12,14 @@ import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/mod
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { baseOffsetOf, endOffsetOf } from '../replication/batch-offsets.ts';
+import { bucketFormat } from '../tiering/bucket-format.ts';
 
 interface Codec<Copy> {
   encode(copy: Copy): readonly Uint8Array[];
   decode(bytes: Buffer): Copy;
 }
 
-/** The last character is the format version. */
-const magic = 'HWB1';
+const magic = `HWB${bucketFormat}`;
 const headerBytes = magic.length + 4;
 
 /** One cluster's backup. */
@@ -72,23 +73,23 @@ export class ClusterBackup {
 
 /** An object that is replaced whole, and never by a writer with a lower fence. */
 export class StoredCopy<Copy extends { readonly fence: number }> {
+  readonly key: string;
   readonly #store: ObjectStore;
-  readonly #key: string;
   readonly #codec: Codec<Copy>;
 
   constructor(store: ObjectStore, key: string, codec: Codec<Copy>) {
     this.#store = store;
-    this.#key = key;
+    this.key = key;
     this.#codec = codec;
   }
 
   /** Returns undefined if there is no copy, and throws CORRUPT_LOG if it is corrupt. */
   async read(): Promise<Copy | undefined> {
-    const stored = await this.#store.get(this.#key);
+    const stored = await this.#store.get(this.key);
     if (stored === undefined) return undefined;
     const copy = decodeCopy(this.#codec, asBuffer(stored.bytes));
     if (copy === undefined)
-      throw damaged(this.#store, this.#key, 'corrupt, or from a newer version');
+      throw damaged(this.#store, this.key, 'corrupt, or from a newer version');
     return copy;
   }
 
@@ -97,19 +98,17 @@ export class StoredCopy<Copy extends { readonly fence: number }> {
     fence: number,
     next: (previous: Copy | undefined) => Omit<Copy, 'fence'> | Promise<Omit<Copy, 'fence'>>,
   ): Promise<Copy> {
-    const stored = await this.#store.get(this.#key);
+    const stored = await this.#store.get(this.key);
     const previous = stored && decodeCopy(this.#codec, asBuffer(stored.bytes));
     if ((previous?.fence ?? 0) <= fence) {
       const copy = { ...(await next(previous)), fence } as Copy;
       const condition = { ifVersion: stored?.version ?? null };
-      if (
-        (await this.#store.put(this.#key, encodeCopy(this.#codec, copy), condition)) !== undefined
-      )
+      if ((await this.#store.put(this.key, encodeCopy(this.#codec, copy), condition)) !== undefined)
         return copy;
     }
     throw new HighwaterError(
       'NOT_LEADER',
-      `another broker has written ${this.#store.url}/${this.#key}`,
+      `another broker has written ${this.#store.url}/${this.key}`,
     );
   }
 }

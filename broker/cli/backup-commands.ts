@@ -21,6 +21,7 @@ import { readTopicSettings, topicSettings } from '../../proto/model/topic-settin
 import { type ObjectStore, ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ArchivedLog } from '../backup/archived-log.ts';
+import { checkBucketFormat } from '../backup/bucket-check.ts';
 import { Restore, type TopicPlan } from '../backup/restore.ts';
 import { existingTopics, openRestoreSource, type RestoreSource } from '../backup/restore-source.ts';
 import { type BucketReport, verifyBucket } from '../backup/verify.ts';
@@ -219,7 +220,9 @@ async function withStore(
   const store = openObjectStore(parseStorageUrl(url, '--from'), context.environment);
   context.signal.addEventListener('abort', () => store.close());
   try {
-    return await run(withReadRetries(store, context));
+    const retrying = withReadRetries(store, context);
+    await checkBucketFormat(retrying);
+    return await run(retrying);
   } catch (error) {
     if (context.signal.aborted) return exitCodes.interrupted;
     throw error instanceof ObjectStoreError

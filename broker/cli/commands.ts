@@ -1,6 +1,7 @@
 /** The CLI's commands, in help order. Each one is loaded only when it runs. */
-import v8 from 'node:v8';
+
 import type { LazyCommand } from '../../client/cli/command-line.ts';
+import { compileEagerly } from '../main/v8-tuning.ts';
 
 export const commands: readonly LazyCommand[] = [
   {
@@ -331,18 +332,3 @@ export const commands: readonly LazyCommand[] = [
       (await import('../../client/cli/commands/completion.ts')).completionCommand(commands),
   },
 ];
-
-/**
- * Compiles every function in the modules that `load` imports, and keeps all bytecode from then on.
- * By default V8 compiles on first call and discards unused code. Failover code runs rarely, so
- * compiling it took almost a third of the nodes' time while producers waited.
- */
-async function compileEagerly<Module>(load: () => Promise<Module>): Promise<Module> {
-  v8.setFlagsFromString('--no-flush-bytecode');
-  v8.setFlagsFromString('--no-lazy');
-  try {
-    return await load();
-  } finally {
-    v8.setFlagsFromString('--lazy');
-  }
-}

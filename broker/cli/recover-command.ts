@@ -1,6 +1,7 @@
 /**
  * `highwater cluster recover`: rebuilds the quorum from one controller after a majority is lost.
  */
+
 import { resolve } from 'node:path';
 import {
   type Command,
@@ -23,7 +24,11 @@ import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { hadRaftState, raftStateLostError } from '../cluster/bootstrap-file.ts';
-import { type DirectoryIdentity, readIdentity } from '../storage/data-directory.ts';
+import {
+  checkDirectoryFormat,
+  type DirectoryIdentity,
+  readIdentity,
+} from '../storage/data-directory.ts';
 import { logTables } from '../storage/log-store.ts';
 
 export const clusterRecoverCommand: Command = {
@@ -119,6 +124,7 @@ async function withStore(
   work: (store: KeyValueStore, identity: DirectoryIdentity) => Promise<number>,
 ): Promise<number> {
   const fs = nodeFileSystem({});
+  await checkDirectoryFormat(fs, path);
   const identity = (await fs.stat(`${path}/meta`)) && (await readIdentity(fs, path));
   if (identity === undefined)
     throw new HighwaterError('INVALID_CONFIG', `${path} is not the data directory of a node`);

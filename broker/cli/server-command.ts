@@ -1,15 +1,17 @@
 /** `highwater server`: runs one node, or a supervisor of several, until it is stopped. */
+
 import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
 import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
 import { loadSettings, parseSettings } from '../main/config.ts';
-import { tuneGarbageCollector } from '../main/gc-tuning.ts';
+import { checkDataFormat } from '../main/data-format.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { createNodeRuntime, type NodeRuntime, type ProcessRuntime } from '../main/node-runtime.ts';
 import { shareMemory } from '../main/resource-limits.ts';
 import { answerSupervisor, inheritedSettings } from '../main/shards/channel.ts';
 import { planShards, rejectOrphanedShards } from '../main/shards/layout.ts';
 import { supervise } from '../main/shards/supervisor.ts';
+import { tuneGarbageCollector } from '../main/v8-tuning.ts';
 
 export const serverCommand: Command = {
   isService: true,
@@ -43,6 +45,7 @@ export const serverCommand: Command = {
     const stopReloading = scheduleReloads(runtime);
     try {
       if (inherited !== undefined) return await serve(config, runtime, context, answerSupervisor);
+      await checkDataFormat(runtime.fileSystem, runtime.absolutePath(config.dataDirectory));
       await rejectOrphanedShards(runtime.fileSystem, config);
       if (config.shards === 0) return await serve(config, runtime, context);
       return await supervise(config, planShards(settings), runtime, context);

@@ -6,8 +6,8 @@ import type { Formation } from '../../proto/generated/highwater/peer/v1/control.
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { clusterId, nodeId, type StorageId, storageId } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { readCheckedFile, writeCheckedFile } from '../storage/checked-file.ts';
-import type { DataDirectory } from '../storage/data-directory.ts';
+import { type CheckedContent, readCheckedFile, writeCheckedFile } from '../storage/checked-file.ts';
+import { type DataDirectory, directoryFormat } from '../storage/data-directory.ts';
 
 /** Returns the directory's storage ID. A new one is made durable before any peer can see it. */
 export async function ensureStorageId(
@@ -19,11 +19,7 @@ export async function ensureStorageId(
   const text = stored?.['storageId'];
   if (typeof text === 'string') return storageId(text);
   const created = storageId(random.uuid());
-  await writeCheckedFile(
-    directory.fs,
-    { directory: directory.path, name: 'formation' },
-    { storageId: created },
-  );
+  await write(directory, { storageId: created });
   return created;
 }
 
@@ -59,7 +55,7 @@ export async function writeBootstrapProposal(
     featureLevel: proposal.featureLevel,
     voters: proposal.voters.map((voter) => ({ ...voter })),
   };
-  await writeCheckedFile(directory.fs, { directory: directory.path, name: 'formation' }, content);
+  await write(directory, content);
 }
 
 /** Whether the controller has ever stored Raft state. If so, an empty store means it was lost. */
@@ -83,5 +79,10 @@ export async function markRaftStateStored(directory: DataDirectory): Promise<voi
   if (await hadRaftState(directory)) return;
   const { fs, path } = directory;
   const stored = await readCheckedFile(fs, `${path}/formation`);
-  await writeCheckedFile(fs, { directory: path, name: 'formation' }, { ...stored, hasVotes: true });
+  await write(directory, { ...stored, hasVotes: true });
+}
+
+function write({ fs, path }: DataDirectory, content: CheckedContent): Promise<void> {
+  const location = { directory: path, name: 'formation' };
+  return writeCheckedFile(fs, location, { format: directoryFormat, ...content });
 }

@@ -2,10 +2,12 @@
  * Loads a node's config. From lowest to highest precedence: defaults, highwater.json, HIGHWATER_*
  * environment variables, flags. An unknown or invalid setting from any source prevents start-up.
  */
+
 import { existsSync, readFileSync } from 'node:fs';
 import { type CommandContext, UsageError } from '../../client/cli/command.ts';
 import { formatHostPort, isWildcardAddress } from '../../proto/model/host-port.ts';
 import { type NodeConfig, nodeFlags, parseNodeConfig } from '../../proto/model/node-settings.ts';
+import { tuningVariable } from './v8-tuning.ts';
 
 const prefix = 'HIGHWATER_';
 /** Variables that configure the CLI and are not node settings. */
@@ -19,6 +21,7 @@ const cliVariables = new Set([
   'HIGHWATER_PROFILE',
   'HIGHWATER_TOKEN',
   'HIGHWATER_USER',
+  tuningVariable,
 ]);
 /**
  * Matches the variables that Kubernetes injects for a service named `highwater` or `highwater-*`,
@@ -110,6 +113,9 @@ function scalarText(path: string, name: string, value: unknown): string {
 }
 
 function fromEnvironment(environment: CommandContext['environment']): ReadonlyMap<string, string> {
+  const tuning = environment[tuningVariable] || 'on';
+  if (tuning !== 'on' && tuning !== 'off')
+    throw new UsageError(`invalid value "${tuning}" for ${tuningVariable}; expected on or off`);
   const found = new Map<string, string>();
   for (const [key, value] of Object.entries(environment)) {
     if (value === undefined || !key.startsWith(prefix) || cliVariables.has(key)) continue;

@@ -2,6 +2,7 @@
  * `NodeRuntime` is everything that a node needs from its environment: clock, disk, network and logging.
  * `createNodeRuntime` builds the real one; tests and the simulator substitute their own.
  */
+
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
@@ -31,6 +32,7 @@ import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import type { InspectionWorker } from '../api/inspect/batch-inspector.ts';
 import { InspectionThread } from '../api/inspect/node/inspection-thread.ts';
+import { withFormatCheck } from '../backup/bucket-check.ts';
 import type { InternalTopic } from '../coordinator/runtime/coordinator-runtime.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
 import type { Authenticator } from '../security/authenticator.ts';
@@ -133,7 +135,7 @@ export function createNodeRuntime(
     fileSystem: files,
     keyValue: stores,
     objectStore: config.roles.includes('broker')
-      ? config.remoteStorage && openObjectStore(config.remoteStorage, environment)
+      ? config.remoteStorage && withFormatCheck(openObjectStore(config.remoteStorage, environment))
       : undefined,
     logger,
     ...(['warn', 'error'].includes(config.logLevel) && {

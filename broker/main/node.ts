@@ -327,8 +327,8 @@ class NodeLifecycle {
 }
 
 /**
- * Refuses a store that lacks conditional writes. A slow or failing one must not stop the node, and is
- * checked again before anything is written to it.
+ * Refuses a store that is in another format or lacks conditional writes. A slow or failing one must
+ * not stop the node, and is checked again before anything is written to it.
  */
 async function checkRemoteStorage({ objectStore, clock, logger }: NodeRuntime): Promise<void> {
   const checking = objectStore?.check?.();
@@ -340,7 +340,8 @@ async function checkRemoteStorage({ objectStore, clock, logger }: NodeRuntime): 
     void checking.then(resolve, resolve).finally(() => timer.cancel());
   });
   if (failure === undefined) return;
-  const { message } = HighwaterError.from(failure);
+  const { code, message } = HighwaterError.from(failure);
+  if (code === 'UNSUPPORTED_VERSION') throw failure;
   if (failure instanceof ObjectStoreError && failure.kind === 'unsupported')
     throw new HighwaterError('INVALID_CONFIG', `remote-storage: ${message}`);
   logger.warn('remote-storage-unavailable', `Uploads will wait for the remote storage: ${message}`);

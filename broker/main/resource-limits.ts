@@ -10,7 +10,7 @@ export interface MemoryShares {
   /**
    * Cache of recent batches across all logs. It is sized to hold what a producer has in flight to
    * one leader, so that followers are served from memory, and no more: batches must be evicted
-   * before they survive two minor collections (see `gc-tuning.ts`). At twice this size, a loaded
+   * before they survive two minor collections (see `v8-tuning.ts`). At twice this size, a loaded
    * node paused for 20 ms or more every second for a full mark.
    */
   readonly tailCacheBytes: number;

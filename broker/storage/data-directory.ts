@@ -9,6 +9,7 @@
  * - `stop-reserve` is a placeholder that is deleted at shutdown, so that the final commits succeed
  *   even if another program has filled the disk.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import {
   type ClusterId,
@@ -26,11 +27,12 @@ import {
   FileSystemError,
   writeAll,
 } from '../../proto/runtime/file-system.ts';
-import { readCheckedFile, writeCheckedFile } from './checked-file.ts';
+import { type CheckedContent, readCheckedFile, writeCheckedFile } from './checked-file.ts';
 import { syncAncestors } from './flush/directory-sync.ts';
+import { unsupportedFormat } from './unsupported-format.ts';
 
 /** The version of the on-disk layout, which docs/reference/storage-format.md describes. */
-export const directoryFormat = 1;
+export const directoryFormat = 2;
 
 /** Enough for the final commits, which reuse each other's pages in the `meta` store. */
 const shutdownReserveBytes = 1024 * 1024;
@@ -76,6 +78,7 @@ export class DataDirectory {
   /** Creates the directory if necessary, locks it, and reads its control files. */
   static async open(fs: FileSystem, path: string): Promise<DataDirectory> {
     if ((await fs.stat(path)) === undefined) await fs.makeDirectory(path);
+    else await checkDirectoryFormat(fs, path);
     const lock = await fs.lock(`${path}/lock`);
     if (lock === undefined) {
       throw new HighwaterError(
@@ -189,6 +192,30 @@ export class DataDirectory {
   }
 }
 
+/**
+ * Throws UNSUPPORTED_VERSION if the directory is in another format. It only reads, so call it before
+ * creating anything there, even the lock. The error names `root`, which may hold several nodes.
+ */
+export async function checkDirectoryFormat(
+  fs: FileSystem,
+  path: string,
+  root = path,
+): Promise<void> {
+  // A node that has not joined a cluster yet has only the second file.
+  const content =
+    (await readCheckedFile(fs, `${path}/identity`)) ??
+    (await readCheckedFile(fs, `${path}/formation`));
+  if (content !== undefined) checkFormat(content, root);
+}
+
+function checkFormat({ format = 1 }: CheckedContent, path: string): void {
+  if (format === directoryFormat) return;
+  throw unsupportedFormat(
+    { path, format: Number(format), supported: directoryFormat },
+    'start empty: move or delete the directory, or choose another with --data',
+  );
+}
+
 /** Returns undefined for an unformatted directory, and throws if the format is unsupported. */
 export async function readIdentity(
   fs: FileSystem,
@@ -196,14 +223,8 @@ export async function readIdentity(
 ): Promise<DirectoryIdentity | undefined> {
   const content = await readCheckedFile(fs, `${path}/identity`);
   if (content === undefined) return undefined;
-  const { format, clusterId: cluster, nodeId: node, storageId: storage } = content;
-  if (format !== directoryFormat) {
-    throw new HighwaterError(
-      'UNSUPPORTED_VERSION',
-      `${path} has format ${String(format)}; this version reads format ${directoryFormat}.`,
-      { details: { format: String(format), supported: directoryFormat } },
-    );
-  }
+  checkFormat(content, path);
+  const { clusterId: cluster, nodeId: node, storageId: storage } = content;
   if (
     typeof cluster !== 'string' ||
     !isUuid(cluster) ||

@@ -217,8 +217,9 @@ function coversRange(extents: readonly Extent[], from: number, to: number): bool
   return next === to;
 }
 
-/** The last character is the format version, which also applies to the listed pages and objects. */
-const magic = Buffer.from('HWM1');
+/** The format of everything in a bucket. It is the fourth character of each manifest and backup copy. */
+export const bucketFormat = 2;
+const magic = Buffer.from(`HWM${bucketFormat}`);
 
 /** The magic bytes, the protobuf message, and a CRC-32C of both. */
 export function encodeManifest(manifest: Manifest): Buffer {

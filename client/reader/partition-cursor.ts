@@ -175,8 +175,8 @@ export class PartitionCursor {
   }
 
   /**
-   * The position that the replica must have: the session's, or the end of a bounded read. Older
-   * brokers ignore `endEpoch`, and without a token would wait forever for a truncated end.
+   * The position that the replica must have: the session's, or the end of a bounded read. Unlike
+   * `endEpoch` alone, a token keeps a replica that lacks the end from serving part of the range.
    */
   #token(session: Session): SessionPosition | undefined {
     const seen = session.positionOf(this.topic.topicId, this.partition);

@@ -141,7 +141,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs, and check that feature level 2 is finalized."
+          summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs."
       - alert: HighwaterTransactionStalled
         expr: max(highwater_transaction_oldest_age_seconds) > 300
         for: 1m

@@ -5,7 +5,7 @@
  * | offset | bytes | field                                                        |
  * |-------:|------:|--------------------------------------------------------------|
  * |      0 |     4 | magic, `HWPL` in ASCII                                       |
- * |      4 |     2 | wire version, 1                                              |
+ * |      4 |     2 | wire version, 2                                              |
  * |      6 |     2 | bytes of the hello that follow, 76 to 1024                   |
  * |      8 |    16 | cluster id (UUID); all zero: the node has no cluster yet     |
  * |     24 |    16 | storage id (UUID)                                            |
@@ -22,7 +22,7 @@
 import { clusterId, incarnationId, type NodeId, nodeId, storageId } from '../model/ids.ts';
 import type { PeerIdentity } from '../runtime/link.ts';
 
-const wireVersion = 1;
+export const wireVersion = 2;
 const magic = Buffer.from('HWPL', 'latin1');
 const prefaceBytes = 8;
 const helloBytes = 76;

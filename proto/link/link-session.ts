@@ -5,6 +5,7 @@
  * - Every wait has a timeout, so a session with an unresponsive peer always ends.
  * - `onDown` and `onWireClosed` are each called exactly once.
  */
+
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
@@ -18,7 +19,14 @@ import type {
   PeerIdentity,
 } from '../runtime/link.ts';
 import { FrameDecoder, type FrameError, frameType, goodbyeFrame, heartbeatFrame } from './frame.ts';
-import { encodeHello, findMismatch, type Hello, type HelloMismatch, readHello } from './hello.ts';
+import {
+  encodeHello,
+  findMismatch,
+  type Hello,
+  type HelloMismatch,
+  readHello,
+  wireVersion,
+} from './hello.ts';
 import { Outbox } from './outbox.ts';
 import { StreamTable } from './stream-table.ts';
 import type { LinkTimings } from './timings.ts';
@@ -207,7 +215,10 @@ export class LinkSession implements WireHandlers {
       case 'other-version':
         // Every version can read the preface, so the peer will detect the mismatch too.
         if (this.#options.dialled === undefined) this.#sendHello(this.#options.local.nodeId);
-        this.fail('mismatch', `unsupported wire version ${result.version}`);
+        this.fail(
+          'mismatch',
+          `the peer uses wire version ${result.version}, but this node uses ${wireVersion}; run the same version of Highwater on both`,
+        );
         return;
       case 'hello':
         this.#completeHandshake(result.hello, this.#partialHello.subarray(result.used));

@@ -332,7 +332,7 @@ export const errorTable = {
   ),
   UNSUPPORTED_VERSION: permanent(
     'UNIMPLEMENTED',
-    'This node does not support the protocol version or feature level.',
+    'This node does not support the protocol version, feature level or data format.',
   ),
   STALE_METADATA: transient(
     'UNAVAILABLE',

@@ -11,7 +11,7 @@
 export interface ObjectStore {
   /** The location, for messages. It never contains credentials. */
   readonly url: string;
-  /** Tests that the store honours conditions, if that is in doubt. No write succeeds until it does. */
+  /** Tests that the store is safe to write to, if that is in doubt. No write succeeds until it is. */
   check?(): Promise<void>;
   /** Reads an object or a part of it. Resolves to undefined if the object does not exist. */
   get(key: string, options?: GetOptions): Promise<StoredObject | undefined>;

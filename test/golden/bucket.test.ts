@@ -1,38 +1,37 @@
 /** A backup must stay restorable by every later version. */
-import { existsSync, readdirSync } from 'node:fs';
-import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+
 import { expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../support/backup-commands.ts';
-import { unpackDirectory } from './capture-node.ts';
+import { loadCapture, supportedLevels, unpackFiles } from './archive.ts';
 
-const golden = fileURLToPath(new URL('.', import.meta.url));
-const levels = readdirSync(golden).filter((name) => existsSync(join(golden, name, 'bucket')));
+it.each(supportedLevels)(
+  'verifies and restores the bucket of level %i',
+  { timeout: 60_000 },
+  async (level) => {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    await unpackFiles(await loadCapture(level, 'bucket'), root);
+    const url = `file://${root}`;
+    expect((await runHighwater(`storage verify --from ${url}`)).output).toContain(
+      '2 partitions and found 0 problems',
+    );
 
-it.each(levels)('verifies and restores the bucket of %s', { timeout: 60_000 }, async (level) => {
-  const { root, dispose } = await scratch();
-  onTestFinished(dispose);
-  await unpackDirectory(join(golden, level, 'bucket'), root);
-  const url = `file://${root}`;
-  expect((await runHighwater(`storage verify --from ${url}`)).output).toContain(
-    '2 partitions and found 0 problems',
-  );
-
-  await using cluster = await startCluster({ nodes: 1, settings: { 'remote-storage': url } });
-  const { output } = await runHighwater(`cluster restore --from ${url} --take-over`, {
-    HIGHWATER_BROKERS: cluster.brokers.join(),
-  });
-  expect(output).toMatch(/tiered +0 +take over.*The restore is complete/s);
-  await using hw = await connect({ brokers: cluster.brokers });
-  for (const topic of ['tiered', 'compacted']) {
-    const records: string[] = [];
-    for await (const record of hw.reader({ topic, from: 'earliest', follow: false }))
-      records.push(`${record.offset} ${record.text()}`);
-    expect(records).toEqual(['0 first', '4 last']);
-  }
-  expect((await hw.groups.describe('billing')).partitions).toMatchObject([{ committed: 4n }]);
-  expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'tiered' }]);
-});
+    await using cluster = await startCluster({ nodes: 1, settings: { 'remote-storage': url } });
+    const { output } = await runHighwater(`cluster restore --from ${url} --take-over`, {
+      HIGHWATER_BROKERS: cluster.brokers.join(),
+    });
+    expect(output).toMatch(/tiered +0 +take over.*The restore is complete/s);
+    await using hw = await connect({ brokers: cluster.brokers });
+    for (const topic of ['tiered', 'compacted']) {
+      const records: string[] = [];
+      for await (const record of hw.reader({ topic, from: 'earliest', follow: false }))
+        records.push(`${record.offset} ${record.text()}`);
+      expect(records).toEqual(['0 first', '4 last']);
+    }
+    expect((await hw.groups.describe('billing')).partitions).toMatchObject([{ committed: 4n }]);
+    expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'tiered' }]);
+  },
+);

@@ -1,11 +1,7 @@
-/** Captures the data directory of a single node that has written every kind of persistent data. */
-import { mkdir, readdir, readFile, rm, writeFile } from 'node:fs/promises';
-import { dirname, join, relative } from 'node:path';
-import { gunzipSync, gzipSync } from 'node:zlib';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { writeLevelTwoState } from './level-two-state.ts';
+import { writeCoordinatorState } from './coordinator-state.ts';
 
 /** What the node acknowledged, and so what its directory must contain. */
 export interface NodeExpectation {
@@ -96,7 +92,7 @@ async function fill(node: ProcessNode): Promise<NodeExpectation> {
     const { clusterId, voters, featureLevel } = await client.admin.describeCluster();
     const storageId = voters[0]?.storageId ?? '';
     const topics = { [topic]: { ...singleReplica.config, ...config } };
-    await writeLevelTwoState(client, node.grpc);
+    await writeCoordinatorState(client, node.grpc);
     await node.kill('SIGKILL');
     return { clusterId, storageId, featureLevel, topics, records, committed, end: records.length };
   } finally {
@@ -110,7 +106,7 @@ async function writeMany(client: Client): Promise<void> {
   await client.admin.createTopic({
     ...spec,
     name: wideTopic,
-    config: { 'min.insync.replicas': '1' },
+    config: { 'retention.ms': '-1', 'min.insync.replicas': '1' },
   });
   const producer = client.producer({ acks: 'all' });
   const partitions = Array.from({ length: manyPartitions }, (_, partition) => partition);
@@ -120,31 +116,4 @@ async function writeMany(client: Client): Promise<void> {
     ),
   );
   await producer.close();
-}
-
-/** Copies a directory, gzipping each file. */
-export async function packDirectory(from: string, to: string): Promise<void> {
-  for (const path of await filesBelow(from)) {
-    const target = join(to, `${relative(from, path)}.gz`);
-    await mkdir(dirname(target), { recursive: true });
-    await writeFile(target, gzipSync(await readFile(path), { level: 9 }));
-  }
-}
-
-/** The inverse of `packDirectory`. */
-export async function unpackDirectory(from: string, to: string): Promise<void> {
-  await rm(to, { recursive: true, force: true });
-  for (const path of await filesBelow(from)) {
-    const target = join(to, relative(from, path).slice(0, -'.gz'.length));
-    await mkdir(dirname(target), { recursive: true });
-    await writeFile(target, gunzipSync(await readFile(path)));
-  }
-}
-
-async function filesBelow(directory: string): Promise<string[]> {
-  const entries = await readdir(directory, { recursive: true, withFileTypes: true });
-  return entries
-    .filter((entry) => entry.isFile() && entry.name !== 'lock' && !entry.name.endsWith('-lock'))
-    .map((entry) => join(entry.parentPath, entry.name))
-    .filter((path) => !path.endsWith('lock.mdb'));
 }

@@ -1,59 +1,45 @@
 /** The current code must read the files and traffic captured at every feature level. */
-import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
+
+import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
-import { gunzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { readReplica } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
-import type { SavedCall } from './capture-grpc.ts';
+import { loadCapture, type PackedFiles, supportedLevels, unpackFiles } from './archive.ts';
 import {
   createNode,
   manyPartitions,
   type NodeExpectation,
   topic,
-  unpackDirectory,
   wideTopic,
 } from './capture-node.ts';
-import { expectLevelTwoState } from './level-two-state.ts';
+import { expectCoordinatorState } from './coordinator-state.ts';
 import { expectQueueState } from './queue-state.ts';
 import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
 
-const root = fileURLToPath(new URL('.', import.meta.url));
-const levels = (await readdir(root)).filter((name) => /^level-\d+$/.test(name));
-
-describe.each(levels)('compatibility with data recorded by %s', (level) => {
+describe.each(supportedLevels)('golden data of feature level %i', (level) => {
   it('starts a node from the data directory with all acknowledged data intact', async () => {
-    const text = await readFile(join(root, level, 'node.json'), 'utf8');
-    const expected = JSON.parse(text) as NodeExpectation;
-    await withRecoveredNode(join(root, level, 'node'), async (client) => {
+    const { files, expected } = await loadCapture(level, 'node');
+    await withRecoveredNode(files, async (client) => {
       await expectKept(client, expected);
-      if (expected.featureLevel >= 2) await expectLevelTwoState(client);
+      await expectCoordinatorState(client);
     });
   });
 
-  if (level !== 'level-1')
-    it('resumes a queue with every job in its stored state', () =>
-      withRecoveredNode(join(root, level, 'queue-node'), expectQueueState));
+  it('resumes a queue with every job in its stored state', async () =>
+    withRecoveredNode((await loadCapture(level, 'queue-node')).files, expectQueueState));
 
   it('decodes every inter-node link frame and message', async () => {
-    const kinds = new Map<string, number>();
-    const files = (await readdir(join(root, level, 'wire'))).filter((name) =>
-      name.endsWith('there.gz'),
+    const kinds = (await loadCapture(level, 'wire')).flatMap(({ there, back }) =>
+      readConversation(Buffer.from(there, 'base64'), Buffer.from(back, 'base64')),
     );
-    for (const file of files) {
-      const there = await readGzipped(join(root, level, 'wire', file));
-      const back = await readGzipped(join(root, level, 'wire', file.replace('there', 'back')));
-      for (const kind of readConversation(there, back)) kinds.set(kind, (kinds.get(kind) ?? 0) + 1);
-    }
-    expect([...kinds.keys()].sort()).toEqual(expect.arrayContaining(requiredKinds));
+    expect([...new Set(kinds)]).toEqual(expect.arrayContaining(requiredKinds));
   });
 
   it('decodes every gRPC message and re-encodes it byte for byte', async () => {
-    const text = await readGzipped(join(root, level, 'grpc.json.gz'));
-    const calls = (JSON.parse(text.toString()) as SavedCall[]).map(readCall);
+    const calls = (await loadCapture(level, 'grpc')).map(readCall);
     const methods = new Set(calls.map(({ path }) => path));
     expect(methods.size).toBe(methodCounts[level]);
     for (const { path, responses } of calls) if (responses > 0) methods.delete(path);
@@ -80,15 +66,15 @@ const requiredKinds = [
 ];
 
 /** The number of public gRPC methods at each level. */
-const methodCounts: Readonly<Record<string, number>> = { 'level-1': 31, 'level-2': 54 };
+const methodCounts: Readonly<Record<number, number>> = { 1: 53 };
 
 async function withRecoveredNode(
-  capture: string,
+  files: PackedFiles,
   check: (client: Client) => Promise<void>,
 ): Promise<void> {
   const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
   const directory = join(scratch, 'node');
-  await unpackDirectory(capture, directory);
+  await unpackFiles(files, directory);
   const node = await createNode(directory);
   node.start();
   try {
@@ -142,8 +128,4 @@ async function readCommittedOffset(client: Client): Promise<number> {
     await consumer.close();
   }
   return -1;
-}
-
-async function readGzipped(path: string): Promise<Buffer> {
-  return gunzipSync(await readFile(path));
 }

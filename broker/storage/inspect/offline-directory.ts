@@ -3,13 +3,14 @@
  * is modified except that a corrupt index store is replaced. After an unclean shutdown, the flush
  * journal is redone in memory, so the files appear as the next startup will see them.
  */
+
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { readCheckedFile } from '../checked-file.ts';
-import { type DirectoryIdentity, readIdentity } from '../data-directory.ts';
+import { checkDirectoryFormat, type DirectoryIdentity, readIdentity } from '../data-directory.ts';
 import { IoWatchdog } from '../flush/io-watchdog.ts';
 import { logName, parseLogName } from '../log-key.ts';
 import { LogStore, logTables } from '../log-store.ts';
@@ -44,6 +45,7 @@ export async function withOfflineDirectory<Result>(
   inspect: (directory: OfflineDirectory) => Promise<Result>,
 ): Promise<Result> {
   const { fs } = ports;
+  await checkDirectoryFormat(fs, path);
   if ((await fs.stat(`${path}/logs`)) === undefined) {
     throw new HighwaterError('INVALID_CONFIG', `${path} is not the data directory of a broker.`);
   }

@@ -2,12 +2,14 @@
  * The ports and data directories of a development cluster. They are chosen once and saved in
  * `cluster.json`, because voters must keep their addresses across restarts.
  */
+
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { makeDirectories } from '../../../proto/runtime/node/node-file-system.ts';
+import { makeDirectories, nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
+import { checkDataFormat } from '../../main/data-format.ts';
 import { freePorts } from '../free-ports.ts';
 
 export interface DevNode {
@@ -52,6 +54,7 @@ export const defaultClientPort = 9092;
 /** Loads the directory's layout, or creates one. */
 export async function devLayout(directory: string, options: DevLayoutOptions): Promise<DevLayout> {
   const { count, port } = options;
+  await checkDataFormat(nodeFileSystem({}), directory);
   const path = join(directory, layoutFile);
   if (existsSync(path)) return readLayout(path, directory, count);
   const nodes = count ?? 3;

@@ -10,6 +10,8 @@
  *   relative to byte 24).
  * - Node: 0 value size (in a branch: a 6-byte page number), 4 flags, 6 key size, 8 key and value.
  * - Table descriptor, a value in the main tree: 40 root.
+ *
+ * This layout is private to the `lmdb` package, so package.json pins its exact version.
  */
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { HighwaterError } from '../../model/errors.ts';

@@ -37,7 +37,7 @@ describe('StoredCopy', () => {
 
   it('reports a corrupt copy to readers, and lets a writer replace it', async () => {
     const copy = copyOf(1);
-    await store.put('backups/a/offsets/1', [Buffer.from('HWB1 and rubbish')]);
+    await store.put('backups/a/offsets/1', [Buffer.from('HWB2 and rubbish')]);
     await expect(copy.read()).rejects.toThrow('file:///bucket/backups/a/offsets/1 is corrupt');
     await copy.update(1, contents);
     expect(await copy.read()).toMatchObject({ fence: 1 });

@@ -1,7 +1,7 @@
 /** Churns buffers like a busy node while its heap grows, and prints GC statistics. */
 import { setTimeout as nextTick } from 'node:timers/promises';
 import v8 from 'node:v8';
-import { tuneGarbageCollector } from '../../../broker/main/gc-tuning.ts';
+import { tuneGarbageCollector } from '../../../broker/main/v8-tuning.ts';
 
 const MiB = 1024 * 1024;
 const tail: Buffer[] = [];

@@ -210,7 +210,7 @@ describe('ControllerChannel with a late response', () => {
           kind: 'follower-opened',
           ...streamOf(id, epoch),
           ...empty,
-          partitionEpoch: partitionEpoch(1),
+          partitionEpoch: partitionEpoch(change),
         });
         report(id, epoch, 0);
       }
@@ -347,7 +347,7 @@ describe('ControllerChannel election reports', () => {
       ...{ topicId: topicId(uuid(1)), partition: partitionNumber(0) },
       state: { role: { kind: 'electing' }, metadata: { leader: undefined, leaderEpoch: epoch } },
       // The log was damaged once and has been repaired, so `intactEnd` must be ignored.
-      log: { intactEnd: 5, history: [] },
+      log: { startOffset: 0, intactEnd: 5, history: [] },
       step: sendReport,
     } as unknown as PartitionDriver;
 

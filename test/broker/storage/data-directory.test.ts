@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { ensureStorageId } from '../../../broker/cluster/bootstrap-file.ts';
 import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
-import { DataDirectory } from '../../../broker/storage/data-directory.ts';
+import { DataDirectory, directoryFormat } from '../../../broker/storage/data-directory.ts';
 import { clusterId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
 import { allOf, failWith, onOperation, onPath, skip } from '../../support/runtime/disk-faults.ts';
@@ -27,7 +27,7 @@ async function storageIdOfKilledProcess(disk: MemoryDisk, seed: number): Promise
 }
 
 describe('DataDirectory', () => {
-  const validIdentity = formatCheckedFile({ format: 1, ...identity });
+  const validIdentity = formatCheckedFile({ format: directoryFormat, ...identity });
 
   it('persists its identity and rejects a different node or cluster ID', async () => {
     const disk = new MemoryDisk();
@@ -55,10 +55,18 @@ describe('DataDirectory', () => {
   });
 
   it.each([
-    ['of a later format', formatCheckedFile({ format: 2, owner: 3 }), 'UNSUPPORTED_VERSION'],
+    [
+      'of a later format',
+      formatCheckedFile({ format: directoryFormat + 1, owner: 3 }),
+      'UNSUPPORTED_VERSION',
+    ],
     ['with a changed digit', validIdentity.replace('"nodeId": 3', '"nodeId": 2'), 'CORRUPT_LOG'],
     ['that is empty', '', 'CORRUPT_LOG'],
-    ['that names no node', formatCheckedFile({ format: 1, ...identity, nodeId: 0 }), 'CORRUPT_LOG'],
+    [
+      'that names no node',
+      formatCheckedFile({ format: directoryFormat, ...identity, nodeId: 0 }),
+      'CORRUPT_LOG',
+    ],
   ])('rejects an identity file %s and releases the lock', async (_, text, code) => {
     const disk = new MemoryDisk();
     const first = await DataDirectory.open(disk.mount(), '/data');

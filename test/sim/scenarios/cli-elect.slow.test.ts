@@ -210,7 +210,7 @@ describe('an election blocked by an unresponsive replica on a live broker', () =
     expect(rejected.code).toBe(1);
     const suggested = 't/0 --unclean --leader 4 --without 3';
     expect(rejected.err).toContain(`highwater cluster elect ${suggested}`);
-    expect((await elect(suggested)).err).toContain('expected candidate broker 2 has not responded');
+    expect((await elect(suggested)).err).toContain('expected candidate broker 2 has not reported');
     expect(state()?.leader).toBeUndefined();
     expect(await elect(`${suggested},2`)).toMatchObject({ code: 0 });
     expect(state()).toMatchObject({ leader: 4, uncleanEpoch: 2 });
@@ -242,14 +242,16 @@ describe('cluster elect --without when several replicas are down', () => {
       cluster.node(id)?.kill();
       await world.time.advance(2_000);
     }
-    const clientRuntime = () => cluster.clientRuntime('operator');
+    // A new runtime would repeat the same request IDs, and get the remembered rejection.
+    const runtime = cluster.clientRuntime('operator');
+    const clientRuntime = () => runtime;
     const operator = { addresses: ['host-1:9092'], clientRuntime, run };
     const elect = (lost: string) =>
       runSimulated(operator, clusterElectCommand, `t/0 --unclean --without ${lost}`);
-    expect((await elect('2')).err).toContain('brokers 3,4 have not responded');
+    expect((await elect('2')).err).toContain('brokers 3,4 have not reported');
     cluster.node(4)?.start();
     await world.time.advance(4_000);
-    expect((await elect('2')).err).toContain('broker 3 has not responded');
+    expect((await elect('2')).err).toContain('broker 3 has not reported');
     expect((await elect('2,3')).out).toContain('node 4 now leads t/0');
     expect((await elect('2')).out).toContain('node 4 already leads t/0');
   });

@@ -93,8 +93,9 @@ export function decideElectLeader(
   const expected = request.expectedCandidates ?? [];
   const silent = without(expected, reported).join(',');
   if (silent !== '') {
-    const text = `${subject}: expected candidate broker ${silent} has not reported its log; use a dry run to see the remaining candidates`;
-    return rejected('INVALID_REQUEST', text, { silent });
+    const brokers = silent.includes(',') ? `brokers ${silent} have` : `broker ${silent} has`;
+    const text = `${subject}: expected candidate ${brokers} not reported; use a dry run to see the remaining candidates`;
+    return rejected('INVALID_REQUEST', text, { unresponsive: silent });
   }
   // By listing the candidates, the operator accepts losing the data of all other replicas.
   const excludesOthers = election.isOverdue && expected.length > 0;

@@ -557,7 +557,7 @@ const kafkaRows = [
   kafka(
     updateFeaturesApi,
     1,
-    { featureUpdates: [{ feature: 'highwater.version', maxVersionLevel: 2 }] },
+    { featureUpdates: [{ feature: 'highwater.version', maxVersionLevel: 1 }] },
     'alter cluster',
   ),
   kafka(describeAclsApi, 3, anyAcl, 'describe cluster'),

@@ -41,7 +41,6 @@ describe('DescribeTopicPartitions', () => {
 describe('UpdateFeatures', () => {
   it.each([
     ['highwater.version', 0],
-    ['highwater.version', 1],
     ['highwater.version', 99],
     ['metadata.version', 2],
   ])('refuses to set %s to %i', async (feature, maxVersionLevel) => {

@@ -137,7 +137,6 @@ describe('evaluateElection: a longest log with a lower start offset than the ISR
       { reports: [member, { ...longest, logStart: offset(5) }] },
       3,
     ],
-    ['wins if it does not report its start offset', { reports: [member, report(3, 1, 9)] }, 3],
   ])('%s', (_, details, leader) => {
     const verdict = evaluateElection(
       election({ isr: nodes(2), reports: [member, longest], ...details }),

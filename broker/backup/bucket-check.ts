@@ -1,0 +1,57 @@
+/**
+ * Refuses a bucket that another version wrote. The format is read from the objects themselves, because
+ * losing a separate version object would make a good backup unusable.
+ */
+import type { ObjectStore } from '../../proto/runtime/object-store.ts';
+import { unsupportedFormat } from '../storage/unsupported-format.ts';
+import { bucketFormat } from '../tiering/bucket-format.ts';
+import { listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
+import { ClusterBackup } from './cluster-backup.ts';
+
+/** Throws UNSUPPORTED_VERSION if the bucket is in another format. Corruption is left to its readers. */
+export async function checkBucketFormat(store: ObjectStore): Promise<void> {
+  for await (const key of sampleKeys(store)) {
+    const header = await store.get(key, { range: { start: 0, end: 4 } });
+    const digit = /^HW[BM](\d)$/.exec(String.fromCharCode(...(header?.bytes ?? [])))?.[1];
+    if (digit === undefined || Number(digit) === bucketFormat) continue;
+    throw unsupportedFormat(
+      { path: `${store.url}/${key}`, format: Number(digit), supported: bucketFormat },
+      'use another bucket or prefix',
+    );
+  }
+}
+
+/** Yields the metadata of each backup, and one manifest, which may be uploaded before the first backup. */
+async function* sampleKeys(store: ObjectStore): AsyncIterable<string> {
+  for (const { metadata } of await ClusterBackup.list(store)) yield metadata.key;
+  for await (const partition of listManifests(store, () => true)) {
+    yield new PartitionBucket(store, partition).manifestKey;
+    return;
+  }
+}
+
+/**
+ * Returns a store that changes nothing until the bucket's format has been checked. Checking at
+ * start-up is not enough, because a node also starts while its bucket is unreachable.
+ */
+export function withFormatCheck(store: ObjectStore): ObjectStore {
+  let checked: Promise<void> | undefined;
+  const checkFormat = (): Promise<void> => {
+    checked ??= checkBucketFormat(store).catch((error: unknown) => {
+      checked = undefined;
+      throw error;
+    });
+    return checked;
+  };
+  return {
+    url: store.url,
+    // The store's own check writes a probe.
+    check: () => checkFormat().then(() => store.check?.()),
+    put: (key, parts, options) => checkFormat().then(() => store.put(key, parts, options)),
+    remove: (key) => checkFormat().then(() => store.remove(key)),
+    get: store.get.bind(store),
+    list: store.list.bind(store),
+    folders: store.folders.bind(store),
+    close: store.close.bind(store),
+  };
+}

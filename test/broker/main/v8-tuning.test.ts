@@ -1,0 +1,32 @@
+/** The V8 flags differ between Node versions, so `.ci/run` also runs this on newer ones. */
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { describe, expect, it } from 'vitest';
+import { packagePath } from '../../../proto/runtime/node/package-files.ts';
+
+describe('V8 flags', () => {
+  const tuneAll = `it.delayMemoryReducer(); await it.compileEagerly(async () => {}); it.tuneGarbageCollector(1e6)`;
+  const runCluster = 'await (await it.startCluster())[Symbol.asyncDispose]()';
+
+  it.each([
+    ['are changed by default', 'main/v8-tuning', tuneAll, '', true],
+    ['are left alone with HIGHWATER_V8_TUNING=off', 'main/v8-tuning', tuneAll, 'off', false],
+    ['are left alone by an in-process cluster', 'testing/cluster', runCluster, '', false],
+  ])('%s', async (_, module, code, setting, isChanged) => {
+    // The tag is a hash of V8's version and flags.
+    const script = `
+      import { cachedDataVersionTag } from 'node:v8';
+      const before = cachedDataVersionTag();
+      const it = await import(${JSON.stringify(packagePath(`dist/broker/${module}.js`))});
+      ${code};
+      process.stdout.write(String(cachedDataVersionTag() !== before));`;
+    const env = { ...process.env, HIGHWATER_V8_TUNING: setting };
+    const { stdout } = await promisify(execFile)(
+      process.execPath,
+      ['--input-type=module', '-e', script],
+      { env },
+    );
+    expect(stdout).toBe(String(isChanged));
+  });
+});

@@ -1,0 +1,63 @@
+/** Stores each capture as one file of gzipped JSON, in the folder of its feature level. */
+import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { gunzipSync, gzipSync } from 'node:zlib';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import type { SavedCall } from './capture-grpc.ts';
+import type { NodeExpectation } from './capture-node.ts';
+
+/** File contents by path, in base64. Each is gzipped first, because the journal is mostly zeros. */
+export type PackedFiles = Readonly<Record<string, string>>;
+
+interface Captures {
+  readonly node: { readonly files: PackedFiles; readonly expected: NodeExpectation };
+  readonly 'queue-node': { readonly files: PackedFiles };
+  readonly bucket: PackedFiles;
+  /** The bytes of each connection, in base64. */
+  readonly wire: readonly { readonly there: string; readonly back: string }[];
+  readonly grpc: readonly SavedCall[];
+}
+
+const { minFeatureLevel, maxFeatureLevel } = featureLevels;
+export const supportedLevels = Array.from(
+  { length: maxFeatureLevel - minFeatureLevel + 1 },
+  (_, index) => minFeatureLevel + index,
+);
+
+/** Replaces a capture of the newest level. */
+export function saveCapture<Name extends keyof Captures>(
+  name: Name,
+  capture: Captures[Name],
+): Promise<void> {
+  return write(capturePath(maxFeatureLevel, name), gzipSync(JSON.stringify(capture)));
+}
+
+export async function loadCapture<Name extends keyof Captures>(
+  level: number,
+  name: Name,
+): Promise<Captures[Name]> {
+  return JSON.parse(
+    gunzipSync(await readFile(capturePath(level, name))).toString(),
+  ) as Captures[Name];
+}
+
+export function packFiles(files: Iterable<readonly [string, Buffer]>): PackedFiles {
+  return Object.fromEntries(
+    Array.from(files, ([path, bytes]) => [path, gzipSync(bytes).toString('base64')]),
+  );
+}
+
+export async function unpackFiles(files: PackedFiles, directory: string): Promise<void> {
+  for (const [path, packed] of Object.entries(files))
+    await write(join(directory, path), gunzipSync(Buffer.from(packed, 'base64')));
+}
+
+function capturePath(level: number, name: string): string {
+  return packagePath(`test/golden/level-${level}/${name}.json.gz`);
+}
+
+async function write(path: string, bytes: Buffer): Promise<void> {
+  await mkdir(dirname(path), { recursive: true });
+  await writeFile(path, bytes);
+}
