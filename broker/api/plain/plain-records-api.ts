@@ -121,7 +121,7 @@ export class PlainRecordsApi {
           : this.#forwardWrite(node, context, { ...request, partitions }),
       failedWrite,
     );
-    return toResponse(request.requestId, results);
+    return toResponse(request.requestId ?? 0, results);
   }
 
   /** Long-polls until any partition has records or fails. Results are in request order. */

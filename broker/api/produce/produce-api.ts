@@ -132,6 +132,8 @@ const overloaded = {
   reason: 'too many writes on this connection are waiting for validation or acknowledgement',
 } as const;
 
+const noPayload = Buffer.alloc(0);
+
 export class ProduceApi {
   readonly #options: ProduceApiOptions;
   readonly #gate: AppendGate<PlannedAppend>;
@@ -247,7 +249,7 @@ export class ProduceApi {
   }
 
   #produce(writer: Writer, request: ProduceRequest, respond: ProduceCallback): void {
-    const { requestId, acks, partitions } = request;
+    const { requestId = 0, acks, partitions } = request;
     if (partitions.length === 0) return respond({ requestId, partitions: [] });
     this.#options.admission.quotas.produce.charge(writer.principal, quotaBytes(request));
     const complete = this.#collectResults(writer, requestId, partitions.length, respond);
@@ -261,7 +263,7 @@ export class ProduceApi {
       // A write with `acks=none` never waits, and its producer would not retry it.
       isOverloaded: acks !== 'none' && writer.pending.shouldReject,
       shouldCopy: this.#retention.shouldCopy,
-      payload: request.payload,
+      payload: request.payload ?? noPayload,
       complete,
       nextIndex: 0,
       appendedBytes: 0,
@@ -304,10 +306,7 @@ export class ProduceApi {
   }
 
   /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
-  #appendRemaining(
-    plan: AppendPlan,
-    { partitions, payload }: ProduceRequest,
-  ): Obstacle | undefined {
+  #appendRemaining(plan: AppendPlan, { partitions }: ProduceRequest): Obstacle | undefined {
     const turnEnd = plan.nextIndex + writesPerTurn;
     for (
       let write = partitions[plan.nextIndex];
@@ -333,7 +332,7 @@ export class ProduceApi {
       if (failure !== undefined)
         plan.complete(plan.nextIndex, { topicId, partition: write.partition, failure });
     }
-    this.#retention.record(payload, plan.appendedBytes, plan.shouldCopy);
+    this.#retention.record(plan.payload, plan.appendedBytes, plan.shouldCopy);
     return undefined;
   }
 

@@ -7,8 +7,8 @@ import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Receipt } from '../../replication/core/effects.ts';
 
 export interface ProduceRequest {
-  /** A correlation ID, echoed in the response. */
-  readonly requestId: number;
+  /** A correlation ID for a stream of requests, echoed in the response. Defaults to 0. */
+  readonly requestId?: number;
   readonly acks: Acks;
   /** Lets each topic's `kafka.acks.one` replace `acks`, for clients that cannot ask for `semi-sync`. */
   readonly usesTopicAcks?: boolean;
@@ -26,8 +26,8 @@ export interface ProduceRequest {
   readonly waitsForBusyLog?: boolean;
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
-  /** The buffer that all encoded batches of this request are views of, for memory accounting. */
-  readonly payload: Buffer;
+  /** The buffer that all encoded batches are views of, for memory accounting. Plain records need none. */
+  readonly payload?: Buffer;
 }
 
 export interface PartitionWrite extends PartitionRef {

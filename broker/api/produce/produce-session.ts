@@ -121,7 +121,7 @@ export function quotaBytes(request: ProduceRequest): number {
 
 /** The size of a request's records, plus `bytesPerObject` for each decoded object. */
 function requestBytes({ partitions, payload }: ProduceRequest, bytesPerObject: number): number {
-  let bytes = payload.length + bytesPerObject * (1 + partitions.length);
+  let bytes = (payload?.length ?? 0) + bytesPerObject * (1 + partitions.length);
   for (const { data } of partitions) {
     if (!('records' in data)) continue;
     for (const { key, value, headers } of data.records) {

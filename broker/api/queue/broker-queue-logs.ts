@@ -88,11 +88,9 @@ function logAccess(
     },
     async append(partition, records) {
       const response = await plain.produce(newContext(), {
-        requestId: 0,
         acks: 'all',
         timeoutMs: queueCallTimeoutMs,
         partitions: [{ ...partition, topicId: noTopicId, data: { records } }],
-        payload: Buffer.alloc(0),
       });
       const failure = response.partitions[0]?.failure;
       if (failure !== undefined) throw failureToError(failure);

@@ -116,7 +116,6 @@ function produce(
       });
   }
   const pending = api.produce.produce(context, {
-    requestId: 0,
     acks,
     usesTopicAcks: acks === 'leader',
     resumesProducers: true,

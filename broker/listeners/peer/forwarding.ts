@@ -72,7 +72,7 @@ export class LeaderClient implements LeaderGateway {
       batchBytes: 0,
       records: 'records' in data ? data.records : [],
     }));
-    const { requestId, acks, timeoutMs } = request;
+    const { requestId = 0, acks, timeoutMs } = request;
     return this.#call({ leader, context, waitMs: timeoutMs }, brokerMethods.produce, {
       requestId,
       acks,

@@ -9,18 +9,28 @@ import type {
   PartitionProposal,
   PartitionProposalResult as WireResult,
 } from '../../../proto/generated/highwater/peer/v1/control.ts';
-import { controlMethods } from '../../../proto/link/methods.ts';
+import { controlMethods, type PeerMethod } from '../../../proto/link/methods.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
-import type { ControllerLinks } from '../../cluster/controller-links.ts';
 import type { ProposalOutcome } from '../core/inputs.ts';
 import type { Replica } from '../replica.ts';
 
+/** The controllers of the cluster, and single calls to them. */
+interface Controllers {
+  readonly nodeIds: readonly NodeId[];
+  call<Request, Response>(
+    controller: NodeId,
+    method: PeerMethod<Request, Response>,
+    request: Request,
+    timeoutMs: number,
+  ): Promise<Response>;
+}
+
 export interface ControllerChannelOptions {
   readonly nodeId: NodeId;
-  readonly links: ControllerLinks;
+  readonly links: Controllers;
   readonly clock: Clock;
   readonly activeController: () => NodeId | undefined;
   readonly brokerEpoch: () => BrokerEpoch | undefined;
