@@ -23,7 +23,9 @@ function suite(name: string, files: string, options: ProjectConfig = {}) {
     expect: { poll: { timeout: minute / 2, interval: 20 } },
   };
   const tags = [{ name: 'slow', description: 'Left out of `npm test`.', timeout: 5 * minute }];
-  return { test: { name, tags, include: [files], ...timeouts, ...options } };
+  // Tests provoke process warnings on purpose. Listeners still receive them.
+  const execArgv = ['--no-warnings'];
+  return { test: { name, tags, execArgv, include: [files], ...timeouts, ...options } };
 }
 
 export default defineConfig({

@@ -21,28 +21,32 @@ describe('connect diagnostics', () => {
 
   const page: RequestListener = (_, response) => void response.end('a console');
 
-  it.each([
+  it.concurrent.each([
     ['an HTTP server instead of gRPC', false, {}, /does not speak plaintext gRPC.*client port/],
     ['plaintext instead of TLS', false, { tls: {} }, /does not speak TLS.*connect without TLS/],
     ['TLS instead of plaintext', true, {}, /closed the connection immediately.*requires TLS/],
-  ])('explain the likely cause when the address leads to %s', async (_, isSecure, tls, text) => {
-    const secure = { key: pem('server.key'), cert: pem('server') };
-    const server = isSecure ? createSecureServer(secure, page) : createServer(page);
-    await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
-    const { port } = server.address() as AddressInfo;
-    const options: ConnectOptions = {
-      brokers: [`127.0.0.1:${port}`],
-      connectTimeoutMs: 300,
-      ...tls,
-    };
-    const error = await rejection(connect(options));
-    expect(error.code).toBe('CONNECTION_LOST');
-    expect(error.message).toMatch(text);
-    server.closeAllConnections();
-    await new Promise((resolve) => server.close(resolve));
-  });
+  ])(
+    'explain the likely cause when the address leads to %s',
+    { tags: 'slow' },
+    async (_, isSecure, tls, text) => {
+      const secure = { key: pem('server.key'), cert: pem('server') };
+      const server = isSecure ? createSecureServer(secure, page) : createServer(page);
+      await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
+      const { port } = server.address() as AddressInfo;
+      const options: ConnectOptions = {
+        brokers: [`127.0.0.1:${port}`],
+        connectTimeoutMs: 3_000,
+        ...tls,
+      };
+      const error = await rejection(connect(options));
+      expect(error.code).toBe('CONNECTION_LOST');
+      expect(error.message).toMatch(text);
+      server.closeAllConnections();
+      await new Promise((resolve) => server.close(resolve));
+    },
+  );
 
-  it('treat a null client certificate as absent', async () => {
+  it('treat a null client certificate as absent', { tags: 'slow' }, async () => {
     const secure = { key: pem('server.key'), cert: pem('server'), ALPNProtocols: ['h2'] };
     const server = createTlsServer(secure, (socket) => {
       socket
@@ -54,7 +58,7 @@ describe('connect diagnostics', () => {
     await new Promise<void>((resolve) => void server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
     const tls = { ca: pem('authority'), cert: null as never, key: null as never };
-    const connecting = connect({ brokers: [`127.0.0.1:${port}`], connectTimeoutMs: 1_000, tls });
+    const connecting = connect({ brokers: [`127.0.0.1:${port}`], connectTimeoutMs: 3_000, tls });
     const error = await rejection(connecting);
     expect(error.message).toMatch(/closed the connection immediately/);
     expect(error.details['hasCertificate']).toBeUndefined();

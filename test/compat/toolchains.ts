@@ -3,7 +3,7 @@ import { execFile, spawn, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { copyFile, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { TestContext } from 'vitest';
@@ -19,7 +19,7 @@ const versionArguments = {
 const commandTimeoutMs = 600_000;
 const maxLogLength = 20_000;
 
-/** Skips the test, with the reason, unless all these commands are installed. */
+/** Skips the test, with the reason, unless all these commands are installed. In CI, fails it instead. */
 export function skipWithout(
   context: TestContext,
   ...commands: (keyof typeof versionArguments)[]
@@ -27,7 +27,10 @@ export function skipWithout(
   const missing = commands.filter(
     (command) => spawnSync(command, [versionArguments[command]]).status !== 0,
   );
-  context.skip(missing.length > 0, `install ${missing.join(' and ')} to run this test`);
+  if (missing.length === 0) return;
+  const advice = `install ${missing.join(' and ')} to run this test`;
+  if (process.env['CI']) throw new Error(advice);
+  context.skip(advice);
 }
 
 /** Resolves to the standard output. If the command fails, the error has all its output. */
@@ -65,6 +68,14 @@ export async function installPython(requirements: string): Promise<string> {
     await runCommand(join(directory, 'bin/pip'), ['install', '--quiet', '-r', requirements]);
   });
   return join(environment, 'bin/python');
+}
+
+/** Returns a directory whose `node_modules` has the dependencies of this `package.json`. */
+export function installNpm(manifest: string): Promise<string> {
+  return installOnce(manifest, async (directory) => {
+    await copyFile(manifest, join(directory, 'package.json'));
+    await runCommand('npm', ['install', '--no-audit', '--prefix', directory], directory);
+  });
 }
 
 /** Runs Java programs with the dependencies of a Maven project. */

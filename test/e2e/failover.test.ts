@@ -31,7 +31,7 @@ describe('failover', () => {
   );
 
   it('keeps acknowledged records when the leader of an in-process cluster is killed', async () => {
-    await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });
+    await using cluster = await startCluster({ nodes: 3 });
     await using hw = await connect({ brokers: [...cluster.brokers] });
     await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 3 });
     await using producer = hw.producer({ acks: 'all' });

@@ -1,8 +1,6 @@
-/** Unmodified Kafka clients against a real cluster. */
-import { promisify } from 'node:util';
-import * as platformatic from '@platformatic/kafka';
+/** kafkajs against a real cluster. Other Kafka clients run in `test/compat`. */
 import kafkajs from 'kafkajs';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { produceApi } from '../../proto/kafka/messages/records.ts';
@@ -33,7 +31,7 @@ interface Row {
 }
 
 const startMs = Date.now();
-const patience = { timeout: 30_000 };
+const timeoutMs = 30_000;
 const text = (bytes: kafkajs.IHeaders[string] | null) => bytes?.toString() ?? null;
 
 function rows(from: number, count: number) {
@@ -45,15 +43,11 @@ function rows(from: number, count: number) {
   }));
 }
 
-/** An idempotent producer, and a group consumer that files the records by offset. */
-type Driver = (
-  topic: string,
-  received: Row[],
-) => Promise<(batch: ReturnType<typeof rows>) => Promise<unknown>>;
-
-const driveKafkajs: Driver = async (topic, received) => {
+/** Starts a group consumer that files records by offset, and returns an idempotent producer's send. */
+async function startKafkajs(topic: string, received: Row[]) {
   const kafka = new kafkajs.Kafka({
     brokers: [...cluster.brokers],
+    connectionTimeout: timeoutMs,
     logLevel: kafkajs.logLevel.NOTHING,
   });
   const producer = kafka.producer({ idempotent: true });
@@ -73,7 +67,7 @@ const driveKafkajs: Driver = async (topic, received) => {
       };
     },
   });
-  return (batch) =>
+  return (batch: ReturnType<typeof rows>) =>
     producer.send({
       topic,
       compression: kafkajs.CompressionTypes.GZIP,
@@ -83,67 +77,7 @@ const driveKafkajs: Driver = async (topic, received) => {
         headers: { trace },
       })),
     });
-};
-
-/** Version 1 of this client retries only the broker that failed, so the application must start over. */
-const drivePlatformatic: Driver = async (topic, received) => {
-  const options = {
-    clientId: topic,
-    bootstrapBrokers: [...cluster.brokers],
-    autocreateTopics: true,
-    retries: 5,
-    retryDelay: 100,
-  };
-  const producer = new platformatic.Producer({
-    ...options,
-    idempotent: true,
-    compression: 'lz4',
-    serializers: platformatic.stringSerializers,
-  });
-  const consumer = new platformatic.Consumer({
-    ...options,
-    groupId: topic,
-    maxWaitTime: 100,
-    autocommit: false,
-    deserializers: platformatic.stringDeserializers,
-  });
-  onTestFinished(
-    async () =>
-      void (await Promise.all([
-        producer.close(),
-        promisify((done: (error: Error | null) => void) => consumer.close(true, done))(),
-      ])),
-  );
-  await producer.metadata({ topics: [topic], autocreateTopics: true });
-  const consume = async (): Promise<void> => {
-    if (consumer.closed) return;
-    consumer.clearMetadata();
-    for await (const { offset, key, value, timestamp, headers } of await consumer.consume({
-      topics: [topic],
-      mode: 'earliest',
-    }))
-      received[Number(offset)] = {
-        key: key || null,
-        value: value || null,
-        timestamp: Number(timestamp),
-        trace: text(headers.get('trace')),
-      };
-  };
-  void vi.waitFor(consume);
-  return (batch) =>
-    vi.waitFor(() => {
-      producer.clearMetadata();
-      return producer.send({
-        messages: batch.map(({ key, value, trace, timestamp }) => ({
-          topic,
-          ...(key && { key }),
-          ...(value && { value }),
-          timestamp: BigInt(timestamp),
-          headers: { trace },
-        })),
-      });
-    }, patience);
-};
+}
 
 async function readNatively(topic: string): Promise<Row[]> {
   const read: Row[] = [];
@@ -167,7 +101,7 @@ describe('a pipelining Kafka producer', () => {
     );
     const results = await Promise.all(
       batches.map((batch) =>
-        connection.send(produceApi, 9, { ...produceRequest(batch), timeoutMs: patience.timeout }),
+        connection.send(produceApi, 9, { ...produceRequest(batch), timeoutMs }),
       ),
     );
     expect(results.map(({ responses }) => responses[0]?.partitionResponses[0]?.baseOffset)).toEqual(
@@ -176,24 +110,22 @@ describe('a pipelining Kafka producer', () => {
   });
 });
 
-describe.each([
-  ['kafkajs', driveKafkajs],
-  ['platformatic', drivePlatformatic],
-])('%s', (topic, drive) => {
+describe('kafkajs', () => {
   it('creates its topic, survives a leader failover and sees the same records as the native client', async () => {
+    const topic = 'events';
     const received: Row[] = [];
-    const send = await drive(topic, received);
+    const send = await startKafkajs(topic, received);
     await send(rows(0, 10));
     const native = client.producer({ compression: 'gzip' });
     await Promise.all(
       rows(10, 10).map(({ trace, ...row }) => native.send({ topic, ...row, headers: { trace } })),
     );
-    await expect.poll(() => received, patience).toEqual(rows(0, 20));
+    await expect.poll(() => received).toEqual(rows(0, 20));
 
     const leader = (await client.admin.describeTopic(topic)).partitions[0]?.leader ?? 0;
     await Promise.all([send(rows(20, 10)), cluster.kill(leader)]);
     await send(rows(30, 10));
-    await expect.poll(() => received, patience).toEqual(rows(0, 40));
+    await expect.poll(() => received).toEqual(rows(0, 40));
     expect(await readNatively(topic)).toEqual(rows(0, 40));
     await cluster.restart(leader);
     await cluster.ready();
@@ -206,7 +138,7 @@ describe('a new test cluster', () => {
     const errors: string[] = [];
     const consumer = new kafkajs.Kafka({
       brokers: [...fresh.brokers],
-      connectionTimeout: patience.timeout,
+      connectionTimeout: timeoutMs,
       logLevel: kafkajs.logLevel.ERROR,
       logCreator: () => (entry) => errors.push(entry.log.message),
     }).consumer({ groupId: 'first', maxWaitTimeInMs: 10 });

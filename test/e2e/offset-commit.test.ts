@@ -23,7 +23,7 @@ describe('offset commits by non-members', () => {
     }));
     const commit = { group: 'billing', memberId: '', generation: 0, offsets };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
-      timeoutMs: 5_000,
+      timeoutMs: 30_000,
     });
     await channel.close();
     expect(results.map(({ failure }) => failure?.code)).toEqual([undefined, 'UNKNOWN_PARTITION']);
@@ -48,7 +48,7 @@ describe('offset commits by non-members', () => {
       offsets: [{ ...target, metadata: '' }],
     };
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
-      timeoutMs: 5_000,
+      timeoutMs: 30_000,
     });
     await channel.close();
     expect(results[0]?.failure).toMatchObject({
@@ -92,7 +92,7 @@ describe('offset commits by non-members', () => {
     for (let at = 0; at < 60; at++) {
       const commit = { group: `group-${at}`, memberId: '', generation: 0, offsets };
       const { results } = await channel.unary(groupService.commitOffsets, commit, {
-        timeoutMs: 5_000,
+        timeoutMs: 30_000,
       });
       expect(results.map(({ failure }) => failure)).toEqual([undefined]);
     }

@@ -6,7 +6,7 @@ let cluster: Cluster;
 let hw: Client;
 
 beforeAll(async () => {
-  cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '600' } });
+  cluster = await startCluster({ nodes: 3 });
   hw = await connect({ brokers: cluster.brokers });
 });
 

@@ -1,32 +1,33 @@
 import { describe, expect, it } from 'vitest';
 import { createGroupsReader, readGroups } from '../../../broker/console/group-pages.ts';
-import { startCluster } from '../../../broker/testing/cluster.ts';
-import { connect } from '../../../client/index.ts';
-import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { simulatedNodes } from '../../client/support/simulated-nodes.ts';
+
+/** Starts a node with the topic `orders` on virtual time, because a page has a short deadline. */
+async function setUp(partitions: number) {
+  const { client, run, time } = await simulatedNodes(['broker,controller']);
+  await run(client.admin.createTopic({ name: 'orders', partitions }));
+  const reset = (group: string) => client.groups.reset(group, { topic: 'orders', to: 'earliest' });
+  return {
+    client,
+    run,
+    time,
+    createGroups: (names: readonly string[]) => run(Promise.all(names.map(reset))),
+    readPage: () => run(readGroups(client, time.clock, new AbortController().signal)),
+  };
+}
 
 describe('console group pages', () => {
   it('reports the total number of groups when it returns only the first 50', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
-    await using client = await connect({ brokers: cluster.brokers });
-    await client.admin.createTopic({ name: 'orders', partitions: 1 });
+    const { createGroups, readPage } = await setUp(1);
     const names = Array.from({ length: 51 }, (_, at) => `group-${at + 10}`);
-    for (const group of names)
-      await client.groups.reset(group, { topic: 'orders', to: 'earliest' });
-    // A busy machine can miss the page's short deadline.
-    await expect
-      .poll(async () => {
-        const { count, groups } = await readGroups(client, nodeClock, new AbortController().signal);
-        return [count, groups.length];
-      })
-      .toEqual([51, 50]);
+    await createGroups(names);
+    const { count, groups } = await readPage();
+    expect([count, groups.length]).toEqual([51, 50]);
   });
 
   it('omits a group that is deleted between list and describe', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
-    await using client = await connect({ brokers: cluster.brokers });
-    await client.admin.createTopic({ name: 'orders', partitions: 1 });
-    for (const group of ['gone', 'stays'])
-      await client.groups.reset(group, { topic: 'orders', to: 'earliest' });
+    const { createGroups, readPage, client } = await setUp(1);
+    await createGroups(['gone', 'stays']);
     const { groups } = client;
     const list = groups.list.bind(groups);
     groups.list = async (limits) => {
@@ -34,33 +35,28 @@ describe('console group pages', () => {
       await groups.delete('gone');
       return found;
     };
-    const shown = await readGroups(client, nodeClock, new AbortController().signal);
+    const shown = await readPage();
     expect(shown.groups.map(({ group }) => group)).toEqual(['stays']);
   });
 
   it('shares one read among concurrent requests, even if the first one aborts', async () => {
-    await using cluster = await startCluster({ nodes: 1 });
-    await using client = await connect({ brokers: cluster.brokers });
-    await client.admin.createTopic({ name: 'orders', partitions: 1 });
-    await client.groups.reset('first', { topic: 'orders', to: 'earliest' });
-    const readJson = createGroupsReader(nodeClock);
+    const { createGroups, client, run, time } = await setUp(1);
+    await createGroups(['first']);
+    const readJson = createGroupsReader(time.clock);
     const requests = Array.from({ length: 20 }, () => new AbortController());
     const responses = requests.map(({ signal }) => readJson(client, signal));
     requests[0]?.abort();
-    expect(new Set(await Promise.all(responses)).size).toBe(1);
-    await client.groups.reset('later', { topic: 'orders', to: 'earliest' });
-    const next = await readJson(client, new AbortController().signal);
+    expect(new Set(await run(Promise.all(responses))).size).toBe(1);
+    await createGroups(['later']);
+    const next = await run(readJson(client, new AbortController().signal));
     expect(JSON.parse(String(next))).toMatchObject({ count: 2 });
   });
 
   it('returns fewer groups when they have many partitions', { tags: 'slow' }, async () => {
-    await using cluster = await startCluster({ nodes: 1 });
-    await using client = await connect({ brokers: cluster.brokers });
-    await client.admin.createTopic({ name: 'orders', partitions: 400 });
+    const { createGroups, readPage } = await setUp(400);
     const names = Array.from({ length: 30 }, (_, at) => `group-${at + 10}`);
-    const reset = { topic: 'orders', to: 'earliest' } as const;
-    await Promise.all(names.map((group) => client.groups.reset(group, reset)));
-    const { count, groups } = await readGroups(client, nodeClock, new AbortController().signal);
+    await createGroups(names);
+    const { count, groups } = await readPage();
     expect([count, groups.length]).toEqual([30, 25]);
   });
 });

@@ -74,13 +74,14 @@ async function connectWith(ca: string, cert?: string): Promise<string> {
   };
   const host = { out: sink, err: sink, signal: new AbortController().signal, environment };
   const command = { name: 'consume', summary: '', ...consumeCommand };
-  const code = await runCommand(command, ['orders', '--timeout', '1000'], host);
+  const code = await runCommand(command, ['orders', '--timeout', '5000'], host);
   await server.close();
   expect(code).toBe(ca === '' ? 2 : 3);
   return output;
 }
 
-describe('CLI TLS errors', () => {
+// Each test waits out a timeout that must leave a busy machine time for the handshake.
+describe.concurrent('CLI TLS errors', { tags: 'slow' }, () => {
   it('points to --tls-cert when the client certificate is rejected', async () => {
     const output = await connectWith('authority', 'stranger');
     expect(output).toMatch(

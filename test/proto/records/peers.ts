@@ -1,5 +1,40 @@
-/** Adapts the batch codecs of kafkajs and @platformatic/kafka to one record type. */
-import type { KafkajsCodec, PlatformaticCodec } from './peer-codecs.ts';
+/** The batch codec of kafkajs. It is an internal module, so the package is pinned to an exact version. */
+import { createRequire } from 'node:module';
+
+const load = createRequire(import.meta.url);
+
+export interface KafkajsMessage {
+  readonly offsetDelta: number;
+  readonly timestampDelta: number;
+  readonly key: Buffer | null;
+  readonly value: Buffer | null;
+  readonly headers: Readonly<Record<string, Buffer>>;
+}
+
+export interface KafkajsCodec {
+  Record(message: KafkajsMessage): unknown;
+  RecordBatch(fields: Readonly<Record<string, unknown>>): Promise<{ readonly buffer: Buffer }>;
+  decodeBatch(decoder: unknown): Promise<{
+    readonly records: ReadonlyArray<{
+      readonly timestamp: string;
+      readonly offset: string;
+      readonly key: Buffer | null;
+      readonly value: Buffer | null;
+      readonly headers: Readonly<Record<string, Buffer>>;
+    }>;
+  }>;
+  readonly Decoder: new (bytes: Buffer) => unknown;
+}
+
+export function loadKafkajs(): KafkajsCodec {
+  const base = 'kafkajs/src/protocol';
+  return {
+    ...(load(`${base}/recordBatch/v0`) as Pick<KafkajsCodec, 'RecordBatch'>),
+    Record: load(`${base}/recordBatch/record/v0`) as KafkajsCodec['Record'],
+    decodeBatch: load(`${base}/recordBatch/v0/decoder`) as KafkajsCodec['decodeBatch'],
+    Decoder: load(`${base}/decoder`) as KafkajsCodec['Decoder'],
+  };
+}
 
 export interface PeerRecord {
   readonly timestamp: number;
@@ -11,33 +46,6 @@ export interface PeerRecord {
 export interface PeerBatch {
   readonly firstOffset: bigint;
   readonly records: readonly PeerRecord[];
-}
-
-export function encodeWithPlatformatic(
-  codec: PlatformaticCodec,
-  records: readonly PeerRecord[],
-  compression = 'none',
-): Buffer {
-  const messages = records.map((record) => ({
-    timestamp: BigInt(record.timestamp),
-    key: record.key,
-    value: record.value,
-    headers: new Map(
-      Object.entries(record.headers).map(([key, value]) => [Buffer.from(key), value]),
-    ),
-  }));
-  return codec.createRecordsBatch(messages, { compression, partitionLeaderEpoch: -1 }).buffer;
-}
-
-export function decodeWithPlatformatic(codec: PlatformaticCodec, bytes: Buffer): PeerBatch {
-  const batch = codec.readRecordsBatch(codec.Reader.from(bytes));
-  const records = batch.records.map((record) => ({
-    timestamp: Number(batch.firstTimestamp + record.timestampDelta),
-    key: record.key,
-    value: record.value,
-    headers: Object.fromEntries(record.headers.map(([key, value]) => [key.toString(), value])),
-  }));
-  return { firstOffset: batch.firstOffset, records };
 }
 
 /** `compression` is Kafka's codec ID. */

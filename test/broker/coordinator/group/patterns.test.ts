@@ -97,11 +97,13 @@ describe('compilePattern', () => {
     expect(compiled.kind === 'pattern' && compiled.matches('a'.repeat(249))).toBe(false);
   });
 
-  it('matches a maximum-length pattern against 10,000 names within a second', {
-    timeout: 1_000,
+  // An engine that is slow on this pattern makes the test time out.
+  it('matches a maximum-length pattern against many names', {
+    tags: 'slow',
+    timeout: 60_000,
   }, () => {
     const compiled = compilePattern('.?'.repeat(127));
-    const names = Array.from({ length: 10_000 }, (_, at) => `payments.orders.europe.${at}`);
+    const names = Array.from({ length: 600_000 }, (_, at) => `payments.orders.europe.${at}`);
     expect(names.every((name) => compiled.kind === 'pattern' && compiled.matches(name))).toBe(true);
   });
 

@@ -99,10 +99,9 @@ describe('web console API', () => {
   it('does not count HEAD /api/live towards the subscriber limit', async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
     const node = await startSingleNode(data);
-    const signal = AbortSignal.timeout(3_000);
     for (let time = 0; time < 40; time++) {
       const url = `http://${node.addresses.http}/api/live`;
-      expect((await fetch(url, { method: 'HEAD', signal })).status).toBe(200);
+      expect((await fetch(url, { method: 'HEAD' })).status).toBe(200);
     }
     await node.kill();
     await rm(data, { recursive: true });

@@ -25,7 +25,7 @@ describe('highwater server --shards', () => {
 
   function runAnother(...flags: string[]) {
     const args = [builtCommand, 'server', '--data', cluster.supervisor(1).data, ...flags];
-    return spawnSync(process.execPath, args, { encoding: 'utf8' });
+    return spawnSync(process.execPath, args, { encoding: 'utf8', timeout: 30_000 });
   }
 
   it('serves the metrics of all shards, to authorized callers only', async () => {

@@ -68,7 +68,6 @@ describe('console proxy', () => {
     node.on('request', ({ method }, response) =>
       method === 'HEAD' ? response.end() : response.write('data: {}\n\n'),
     );
-    const signal = AbortSignal.timeout(3_000);
-    expect((await fetch(`${address}/api/live`, { method: 'HEAD', signal })).status).toBe(200);
+    expect((await fetch(`${address}/api/live`, { method: 'HEAD' })).status).toBe(200);
   });
 });

@@ -147,15 +147,13 @@ describe('highwater topic', () => {
   });
 
   it('describe warns about stale data when no controller is active', async () => {
-    await using real = await startCluster({ nodes: 2 });
-    await using client = await connect({ brokers: real.brokers });
-    await client.admin.createTopic({ name: 'orders' });
-    const runDescribe = () => runJson(real.brokers.slice(0, 1), topicDescribeCommand, 'orders');
+    const nodes = await simulatedNodes();
+    await nodes.run(nodes.admin.createTopic({ name: 'orders' }));
+    const runDescribe = () => runSimulated(nodes, topicDescribeCommand, 'orders --json');
     expect(await runDescribe()).toMatchObject({ code: 0, err: '' });
-    await real.kill(2);
-    await expect
-      .poll(async () => (await runDescribe()).err)
-      .toMatch(/knows of no active controller/);
+    nodes.cluster.node(1)?.kill();
+    await nodes.time.advance(5_000);
+    expect((await runDescribe()).err).toMatch(/knows of no active controller/);
     expect((await runDescribe()).out).toMatch(/^\{"partition":0,/);
   });
 

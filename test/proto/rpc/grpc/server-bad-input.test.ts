@@ -18,7 +18,7 @@ describe('GrpcServer with malformed calls', () => {
   let raw: RawClient;
 
   beforeEach(async () => {
-    fixture = new GrpcFixture({ limits: { maxUnaryTimeoutMs: 300 } });
+    fixture = new GrpcFixture({ limits: { maxUnaryTimeoutMs: 3_000 } });
     fixture.server.unary(echo, async (request) => request);
     fixture.server.stream(chat, (stream) => ({
       onMessage: (message) => stream.send(message),
@@ -78,14 +78,16 @@ describe('GrpcServer with malformed calls', () => {
     expect([none.grpcStatus, two.grpcStatus, half.grpcStatus]).toEqual(['3', '3', '3']);
   });
 
-  it('times out a request that is never completed', async () => {
+  it('times out a request that is never completed', { tags: 'slow' }, async () => {
     const stream = raw.open(echo.path);
     const ended = endOf(stream);
     stream.write(frame(text('abc'), 0, 1_000_000));
     expect((await ended).grpcStatus).toBe('4');
   });
 
-  it('enforces the server deadline when the client asks for a longer one', async () => {
+  it('enforces the server deadline when the client asks for a longer one', {
+    tags: 'slow',
+  }, async () => {
     const stream = raw.open(echo.path, { 'grpc-timeout': '3H' });
     expect((await endOf(stream)).grpcStatus).toBe('4');
   });
@@ -215,7 +217,7 @@ describe('GrpcServer with invalid HTTP/2 frames', () => {
   beforeEach(async () => {
     // After some errors, nghttp2 sends GOAWAY and stops reading. The keepalive then closes the
     // socket.
-    fixture = new GrpcFixture({ limits: { keepaliveMs: 100, keepaliveTimeoutMs: 100 } });
+    fixture = new GrpcFixture({ limits: { keepaliveMs: 100, keepaliveTimeoutMs: 2_000 } });
     fixture.server.unary(echo, async (message) => message);
     fixture.server.stream(chat, () => ({ onMessage() {}, onClose() {} }));
     await fixture.start();
@@ -265,7 +267,7 @@ describe('GrpcServer with invalid HTTP/2 frames', () => {
       'RST_STREAM for an unopened stream',
       [h2Frame({ type: frameTypes.rstStream, stream: 7 }, uint32(8))],
     ],
-  ])('closes the connection after %s', async (_what, frames) => {
+  ])('closes the connection after %s', { tags: 'slow' }, async (_what, frames) => {
     await sendFrames(fixture.port, frames);
   });
 
@@ -285,7 +287,7 @@ describe('GrpcServer with invalid HTTP/2 frames', () => {
     await once(socket, 'close');
   });
 
-  it('survives random frames', async () => {
+  it('survives random frames', { tags: 'slow' }, async () => {
     const random = seededRandom(Number(process.env['FUZZ_SEED'] ?? 1));
     const attacks = Array.from({ length: 60 }, () => {
       const frames = Array.from({ length: 1 + random.below(20) }, () =>

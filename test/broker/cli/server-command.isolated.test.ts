@@ -1,3 +1,4 @@
+/** These tests are isolated, because `serve` changes the V8 flags of the whole process. */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
