@@ -25,6 +25,11 @@ jobs:
         with:
           node-version: 20
           cache: npm
+      - uses: actions/setup-java@v4
+        with:
+          distribution: temurin
+          java-version: 17
+          cache: maven
       - run: .ci/run
         env:
           CHROME_PATH: /usr/bin/google-chrome
