@@ -340,8 +340,8 @@ async function checkRemoteStorage({ objectStore, clock, logger }: NodeRuntime): 
     void checking.then(resolve, resolve).finally(() => timer.cancel());
   });
   if (failure === undefined) return;
-  const { code, message } = HighwaterError.from(failure);
-  if (code === 'UNSUPPORTED_VERSION') throw failure;
+  if (failure instanceof HighwaterError && failure.code === 'UNSUPPORTED_VERSION') throw failure;
+  const { message } = HighwaterError.from(failure);
   if (failure instanceof ObjectStoreError && failure.kind === 'unsupported')
     throw new HighwaterError('INVALID_CONFIG', `remote-storage: ${message}`);
   logger.warn('remote-storage-unavailable', `Uploads will wait for the remote storage: ${message}`);

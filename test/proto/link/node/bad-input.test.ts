@@ -101,7 +101,7 @@ describe('bad input on the peer port', () => {
     expect(response.subarray(0, 4).toString()).toBe('HWPL');
     expect(lastLine()?.fields).toMatchObject({
       reason: 'mismatch',
-      detail: expect.stringContaining('the peer uses wire version 9'),
+      detail: expect.stringContaining('the peer uses wire version 9') as string,
     });
     await expectHealthyLink();
   });
