@@ -39,7 +39,7 @@ async function measure(context: BenchContext, rounds: Rounds, shards: number): P
   const { brokers } = await client.admin.describeCluster();
   const processes = [
     cluster.supervisor(1),
-    ...brokers.map(({ node }) => ({ pid: cluster.pidOf(node) })),
+    ...brokers.map(({ nodeId: node }) => ({ pid: cluster.pidOf(node) })),
   ];
   const worker = startLoadClient();
   let topics = 0;

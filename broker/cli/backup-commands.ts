@@ -201,12 +201,12 @@ async function checkOwnBucket(
   { brokers }: ClusterInfo,
   store: ObjectStore,
 ): Promise<void> {
-  for (const { node } of brokers.filter(({ state }) => state === 'active')) {
-    const { settings } = await admin.describeBroker(node);
+  for (const { nodeId } of brokers.filter(({ state }) => state === 'active')) {
+    const { settings } = await admin.describeBroker(nodeId);
     const own = settings.find(({ name }) => name === 'remote-storage')?.value ?? '';
     if (own === '' || parseStorageUrl(own, 'remote-storage').url !== store.url)
       throw new UsageError(
-        `--take-over needs ${store.url} as the remote-storage of every broker, but broker ${node} has ${own || 'none'}`,
+        `--take-over needs ${store.url} as the remote-storage of every broker, but broker ${nodeId} has ${own || 'none'}`,
       );
   }
 }

@@ -81,7 +81,7 @@ function printReport(
   const { term, lastTerm, lastIndex, damagedFrom, voters, image } = survey;
   output.value({
     cluster: clusterId,
-    node: nodeId,
+    nodeId,
     term,
     lastTerm,
     lastIndex,

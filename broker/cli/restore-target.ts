@@ -32,7 +32,9 @@ export class ClientRestoreTarget implements RestoreTarget {
   readonly #limits: Required<RequestOptions>;
 
   constructor(client: Client, cluster: ClusterInfo, signal: AbortSignal) {
-    this.machineCount = new Set(cluster.brokers.map(({ node, machine }) => machine ?? node)).size;
+    this.machineCount = new Set(
+      cluster.brokers.map(({ nodeId, machine }) => machine ?? nodeId),
+    ).size;
     this.#client = client;
     this.#limits = { signal, timeoutMs };
   }

@@ -83,7 +83,7 @@ export async function serve(
   const node = await startNode(config, runtime, signal);
   onStarted?.(node);
   const { grpc, peer, http } = node.addresses;
-  output.value({ node: node.nodeId, grpc, peer, http });
+  output.value({ nodeId: node.nodeId, grpc, peer, http });
   // A failure can make shutdown hang, and a failed shutdown leaves ports open.
   const stopped = whenAborted(signal).then(() => node.stop());
   const failure = await Promise.race([node.failed, stopped.catch((caught: unknown) => caught)]);

@@ -132,7 +132,7 @@ export function toGroupView({
       topic: row.topic,
       partition: row.partition,
       memberId: row.memberId,
-      committed: bigintToJson(row.committed),
+      committedOffset: bigintToJson(row.committedOffset),
       highWatermark: bigintToJson(row.highWatermark),
       lagRecords: bigintToJson(row.lagRecords),
       lagMs: row.lagMs ?? null,

@@ -58,7 +58,7 @@ export class PartitionSampler {
   }
 
   #record(node: number, info: PartitionInfo): void {
-    const progress = info.progress.find((replica) => replica.node === node);
+    const progress = info.progress.find((replica) => replica.nodeId === node);
     if (progress === undefined || info.leader !== node) return;
     const { logEndOffset, highWatermark } = progress;
     const sample = {

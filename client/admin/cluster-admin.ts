@@ -25,7 +25,7 @@ import {
 /** A registered broker. */
 export interface BrokerInfo {
   /** Node ID. */
-  readonly node: number;
+  readonly nodeId: number;
   /** Client address as `host:port`. */
   readonly address: string;
   /** Rack name, or empty if none is configured. */
@@ -45,7 +45,7 @@ export interface BrokerInfo {
 /** A member of the controller quorum. */
 export interface VoterInfo {
   /** Node ID. */
-  readonly node: number;
+  readonly nodeId: number;
   /** Peer address as `host:port`. */
   readonly address: string;
   /** ID of the data directory with which the node joined the quorum. */
@@ -154,7 +154,7 @@ const electOptionNames: Readonly<Record<keyof ElectOptions, true>> = {
 /** The data loss that electing one replica would cause. */
 export interface LossPreviewInfo {
   /** Node ID of the candidate. */
-  readonly node: number;
+  readonly nodeId: number;
   /** The highest leader epoch whose start the replica's stored log has reached. */
   readonly verifiedEpoch: number;
   /** The offset up to which the replica's log is durable under the topic's flush policy. */
@@ -247,7 +247,7 @@ export class ClusterAdmin {
       blockedReason,
       candidates: candidates.map(({ nodeId, storedEnd, ...preview }) =>
         withJson({
-          node: nodeId,
+          nodeId,
           storedEnd: BigInt(storedEnd),
           ...preview,
         }),
@@ -326,7 +326,7 @@ export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
   return {
     ...response,
     controller: response.controller,
-    brokers: response.brokers.map(({ nodeId, ...broker }) => ({ node: nodeId, ...broker })),
-    voters: response.voters.map(({ nodeId, ...voter }) => ({ node: nodeId, ...voter })),
+    brokers: response.brokers,
+    voters: response.voters,
   };
 }

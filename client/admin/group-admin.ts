@@ -82,7 +82,7 @@ export interface GroupPartitionInfo {
   /** ID of the owning member, or empty. */
   readonly memberId: string;
   /** The committed offset, or undefined if there is none. */
-  readonly committed: bigint | undefined;
+  readonly committedOffset: bigint | undefined;
   /** Undefined if neither the coordinator nor the leader could report it in time. */
   readonly highWatermark: bigint | undefined;
   /** Number of offsets left to consume, or undefined if the high watermark is unknown. */
@@ -347,7 +347,7 @@ function toPartitionInfo(lag: GroupLag): GroupPartitionInfo {
     topic: topic === '' ? topicId : topic,
     partition,
     memberId,
-    committed: toBigInt(lag.committedOffset),
+    committedOffset: toBigInt(lag.committedOffset),
     highWatermark: toBigInt(lag.highWatermark),
     lagRecords: toBigInt(lag.lagRecords),
     lagBytes: lag.lagBytes,

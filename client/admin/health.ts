@@ -53,11 +53,11 @@ export async function checkHealth(
     );
   const cluster = toClusterInfo(quorum.cluster);
   const statuses = new Map<number, VoterHealth['status']>();
-  for (const node of quorum.responsive) statuses.set(node, 'up');
-  for (const node of quorum.unresponsive) statuses.set(node, 'down');
+  for (const nodeId of quorum.responsive) statuses.set(nodeId, 'up');
+  for (const nodeId of quorum.unresponsive) statuses.set(nodeId, 'down');
   const voters = cluster.voters.map((voter) => ({
     ...voter,
-    status: statuses.get(voter.node) ?? 'unknown',
+    status: statuses.get(voter.nodeId) ?? 'unknown',
   }));
   const outages = [
     ...partitionProblems(cluster.offlinePartitions, 'without a leader'),
@@ -84,7 +84,7 @@ export async function checkHealth(
 }
 
 function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {
-  const nodes = cluster.voters.filter(({ isLearner }) => !isLearner).map(({ node }) => node);
+  const nodes = cluster.voters.filter(({ isLearner }) => !isLearner).map(({ nodeId }) => nodeId);
   return {
     status: 'unknown',
     problems: [
@@ -102,25 +102,25 @@ function partitionProblems(count: number, condition: string): string[] {
 
 async function brokerProblems(
   { calls }: ClientContext,
-  { node, state, address }: BrokerInfo,
+  { nodeId, state, address }: BrokerInfo,
   limits: RequestOptions,
 ): Promise<string[]> {
-  if (!state.startsWith('active')) return [`Broker ${node} is ${state}.`];
+  if (!state.startsWith('active')) return [`Broker ${nodeId} is ${state}.`];
   const response = await calls
     .call(adminService.describeCluster, {}, limits, () => address)
     .catch(ignoreUnavailable);
-  if (response === undefined) return [`Broker ${node} does not respond at ${address}.`];
+  if (response === undefined) return [`Broker ${nodeId} does not respond at ${address}.`];
   return [
-    ...(response.isDiskFull ? [`Broker ${node} has a full disk and rejects writes.`] : []),
+    ...(response.isDiskFull ? [`Broker ${nodeId} has a full disk and rejects writes.`] : []),
     ...partitionProblems(
       response.failingUploads ?? 0,
-      `not being uploaded to remote storage; see "remote-upload-failed" in the log of broker ${node}`,
+      `not being uploaded to remote storage; see "remote-upload-failed" in the log of broker ${nodeId}`,
     ),
   ];
 }
 
-function voterProblems({ node, status, hasLostStorage }: VoterHealth): string[] {
+function voterProblems({ nodeId, status, hasLostStorage }: VoterHealth): string[] {
   if (hasLostStorage)
-    return [`Voter ${node} has lost its storage. Run "highwater cluster replace ${node}".`];
-  return status === 'down' ? [`Voter ${node} does not respond to the active controller.`] : [];
+    return [`Voter ${nodeId} has lost its storage. Run "highwater cluster replace ${nodeId}".`];
+  return status === 'down' ? [`Voter ${nodeId} does not respond to the active controller.`] : [];
 }

@@ -137,7 +137,7 @@ function toPlannerInput(view: ClusterView, hasSource: typeof hasOrExpectsLeader)
     brokers: [...view.brokers.values()]
       .toSorted((a, b) => a.nodeId - b.nodeId)
       .map(({ nodeId, rack, machine, fenced, draining }) => ({
-        node: nodeId,
+        nodeId,
         rack,
         machine,
         isServing: !fenced && !draining,

@@ -75,7 +75,7 @@ export interface TopicStats {
 /** The result of {@link Admin.describeBroker}. */
 export interface BrokerDetails {
   /** Node ID. */
-  readonly node: number;
+  readonly nodeId: number;
   /** The total size of the broker's replicas. */
   readonly logBytes: number;
   /** Free space on the disk of the data directory. */
@@ -90,18 +90,18 @@ const statsTimeoutMs = 2_000;
 
 export async function fetchBrokerDetails(
   { calls, metadata }: ClientContext,
-  node: number,
+  nodeId: number,
   options?: RequestOptions,
 ): Promise<BrokerDetails> {
-  const nodeId = validateNodeId(node);
+  const id = validateNodeId(nodeId);
   const response = await calls.call(adminService.describeBroker, {}, options, () => {
     const { brokers } = metadata.view;
-    const broker = brokers.get(nodeId);
+    const broker = brokers.get(id);
     if (broker !== undefined) return addressOf(broker);
-    const message = `broker ${node} is not registered; the brokers are ${[...brokers.keys()].join(', ')}`;
+    const message = `broker ${nodeId} is not registered; the brokers are ${[...brokers.keys()].join(', ')}`;
     throw new HighwaterError('UNKNOWN_BROKER', message);
   });
-  return { node, ...response };
+  return { nodeId, ...response };
 }
 
 export async function fetchTopicStats(
@@ -149,8 +149,8 @@ function combineReports(topic: TopicView, byNode: ReadonlyMap<number, TopicLogs>
   const reports = [...byNode.values()];
   const led = new Map(
     [...byNode]
-      .flatMap(([node, { logs }]) =>
-        logs.filter(({ partition }) => topic.partitions[partition]?.leader === node),
+      .flatMap(([nodeId, { logs }]) =>
+        logs.filter(({ partition }) => topic.partitions[partition]?.leader === nodeId),
       )
       .map((log) => [Number(log.partition), log]),
   );

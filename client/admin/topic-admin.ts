@@ -81,7 +81,7 @@ const specNames: Readonly<Record<keyof TopicSpec, true>> = {
 /** The replication progress of one replica. */
 export interface ReplicaProgressInfo {
   /** Node ID. */
-  readonly node: number;
+  readonly nodeId: number;
   /** The replica's log end offset. */
   readonly logEndOffset: bigint;
   /** The offset up to which the replica's log is durable under the topic's flush policy. */
@@ -274,7 +274,7 @@ export class TopicAdmin {
         progress: partition.progress.map(
           ({ nodeId, logEndOffset, storedEnd, highWatermark, ...lag }) =>
             withJson({
-              node: nodeId,
+              nodeId,
               logEndOffset: BigInt(logEndOffset),
               storedEnd: BigInt(storedEnd),
               highWatermark: BigInt(highWatermark),

@@ -142,7 +142,7 @@ export class TransactionAdmin {
 
 function toSummary({
   transactionalId,
-  phase,
+  state,
   producerId,
   producerEpoch,
   timeoutMs,
@@ -150,7 +150,7 @@ function toSummary({
 }: TransactionDescription): TransactionSummary {
   return {
     transactionalId,
-    state: phase === 'unspecified' ? 'unknown' : phase,
+    state: state === 'unspecified' ? 'unknown' : state,
     producerId,
     producerEpoch,
     timeoutMs,

@@ -138,8 +138,8 @@ export class LockManager {
     checkLockTerms({ ttlMs, value });
     const claimId = this.#context.runtime.random.uuid();
     const clientId = this.#context.channels.headers['highwater-client'] ?? '';
-    const waitMs = Math.min(Math.floor(ttlMs / 3), maxPollMs);
-    return { name, claimId, clientId, ttlMs, value, waitMs, onlyIfFree };
+    const maxWaitMs = Math.min(Math.floor(ttlMs / 3), maxPollMs);
+    return { name, claimId, clientId, ttlMs, value, maxWaitMs, onlyIfFree };
   }
 
   /** Repeats the request, which also renews the claim, until the lock is granted. */
@@ -148,8 +148,8 @@ export class LockManager {
     deadlineMs: number,
     signal: AbortSignal,
   ): Promise<LockLease | undefined> {
-    const { name, claimId, ttlMs, waitMs } = request;
-    const callLimits = { deadlineMs, signal, attemptMs: waitMs + responseGraceMs };
+    const { name, claimId, ttlMs, maxWaitMs } = request;
+    const callLimits = { deadlineMs, signal, attemptMs: maxWaitMs + responseGraceMs };
     while (this.#clock.now() < deadlineMs) {
       const { token, sentAtMs } = await this.#router.call(
         name,
@@ -189,7 +189,7 @@ export class LockManager {
       signal: stop.signal,
       attemptMs: maxPollMs + responseGraceMs,
     };
-    let request = { name, knownToken: 0n, waitMs: 0 };
+    let request = { name, knownToken: 0n, maxWaitMs: 0 };
     let reported: bigint | undefined;
     let highest = 0n;
     try {
@@ -201,7 +201,7 @@ export class LockManager {
           callLimits,
         );
         const token = holder?.token ?? 0n;
-        request = { name, knownToken: token, waitMs: maxPollMs };
+        request = { name, knownToken: token, maxWaitMs: maxPollMs };
         // A deposed coordinator may briefly report an earlier holder.
         if (token === reported || (holder !== undefined && token < highest)) continue;
         reported = token;

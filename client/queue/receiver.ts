@@ -164,15 +164,15 @@ export class Receiver {
   /** Makes one request, and resolves to whether it brought a suspect. */
   async #receive(leader: Leader, skipSuspects: boolean): Promise<boolean> {
     const { clock } = this.#context.runtime;
-    const waitMs = leader.hasBacklog ? 0 : longPollMs;
+    const maxWaitMs = leader.hasBacklog ? 0 : longPollMs;
     const sentAtMs = clock.now();
     const { partitions, batches, lockMs, maxAttempts } = await this.#call(
       leader,
-      waitMs,
+      maxWaitMs,
       skipSuspects,
     );
     // If this process was paused, the response may be much older than it seems.
-    const lockedAtMs = Math.min(clock.now(), sentAtMs + waitMs);
+    const lockedAtMs = Math.min(clock.now(), sentAtMs + maxWaitMs);
     let unread = Buffer.concat(batches);
     let count = 0;
     let error: HighwaterError | undefined;
@@ -201,7 +201,7 @@ export class Receiver {
 
   async #call(
     { address, partitions, requested }: Leader,
-    waitMs: number,
+    maxWaitMs: number,
     skipSuspects: boolean,
   ): Promise<ReceiveResponse> {
     const { channels, queue, memberId, signal } = this.#context;
@@ -216,10 +216,10 @@ export class Receiver {
           partitions,
           maxRecords: requested,
           maxBytes: maxResponseBytes,
-          waitMs,
+          maxWaitMs,
           skipSuspects,
         },
-        { timeoutMs: waitMs + responseTimeoutMs, headers: channels.headers, signal },
+        { timeoutMs: maxWaitMs + responseTimeoutMs, headers: channels.headers, signal },
       );
     } catch (caught) {
       // A hung connection never recovers, so the next request opens a new one.

@@ -181,7 +181,7 @@ export interface GroupView {
     readonly topic: string;
     readonly partition: number;
     readonly memberId: string;
-    readonly committed: string | null;
+    readonly committedOffset: string | null;
     readonly highWatermark: string | null;
     readonly lagRecords: string | null;
     readonly lagMs: number | null;

@@ -172,7 +172,8 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
 
   it("previews and resets a group's offsets, and deletes the group", async () => {
     await client.groups.reset('audit', { topic: 'orders', to: 'latest' });
-    const committed = async () => (await client.groups.describe('audit')).partitions[0]?.committed;
+    const committed = async () =>
+      (await client.groups.describe('audit')).partitions[0]?.committedOffset;
     const page = await open('groups?filter=aud');
     await page.getByRole('link', { name: 'audit' }).click();
     await act(page, 'Reset offsets');

@@ -110,7 +110,8 @@ it('MirrorMaker 2 copies records, settings and group offsets from Apache Kafka',
   );
   const copied = async () =>
     (await readReplica(client, { topic, partition: 0 })).map(({ value }) => String(value));
-  const committed = async () => (await client.groups.describe('billing')).partitions[0]?.committed;
+  const committed = async () =>
+    (await client.groups.describe('billing')).partitions[0]?.committedOffset;
   await expect.poll(copied, patiently).toEqual(values.slice(100, 500));
   // A lagging group may repeat records, but must not skip any.
   await expect.poll(committed, patiently).toBeLessThanOrEqual(200n);

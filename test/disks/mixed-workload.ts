@@ -57,7 +57,7 @@ export class MixedWorkload {
       expect(last?.offset).toBeGreaterThanOrEqual(offset);
     }
     const { partitions } = await this.#client.groups.describe(group);
-    expect(partitions[0]?.committed).toBeGreaterThanOrEqual(this.#committed);
+    expect(partitions[0]?.committedOffset).toBeGreaterThanOrEqual(this.#committed);
   }
 
   async #run(): Promise<void> {

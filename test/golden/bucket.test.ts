@@ -31,7 +31,9 @@ it.each(supportedLevels)(
         records.push(`${record.offset} ${record.text()}`);
       expect(records).toEqual(['0 first', '4 last']);
     }
-    expect((await hw.groups.describe('billing')).partitions).toMatchObject([{ committed: 4n }]);
+    expect((await hw.groups.describe('billing')).partitions).toMatchObject([
+      { committedOffset: 4n },
+    ]);
     expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'tiered' }]);
   },
 );

@@ -96,7 +96,7 @@ async function expectKept(client: Client, expected: NodeExpectation): Promise<vo
   const cluster = await client.admin.describeCluster();
   expect(cluster).toMatchObject({
     clusterId: expected.clusterId,
-    voters: [{ node: 1, storageId: expected.storageId }],
+    voters: [{ nodeId: 1, storageId: expected.storageId }],
   });
   expect(cluster.featureLevel).toBeGreaterThanOrEqual(expected.featureLevel);
   const found = await readReplica(client, { topic, partition: 0 });

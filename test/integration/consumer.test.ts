@@ -46,7 +46,7 @@ function assignedPartitions({ assignment }: Consumer): number[] {
 
 async function committedOffset(group: string, topic: string): Promise<bigint | undefined> {
   const { partitions } = await hw.groups.describe(group);
-  return partitions.find((entry) => entry.topic === topic)?.committed;
+  return partitions.find((entry) => entry.topic === topic)?.committedOffset;
 }
 
 describe('Consumer', () => {

@@ -201,7 +201,7 @@ class CommitMonitor {
   async run(): Promise<void> {
     while (!this.#isStopped) {
       const group = await this.#client.groups.describe('billing').catch(() => undefined);
-      for (const { partition, committed } of group?.partitions ?? []) {
+      for (const { partition, committedOffset: committed } of group?.partitions ?? []) {
         const before = this.#highest.get(partition) ?? -1n;
         const present = committed ?? -1n;
         if (present < before) this.regressions.push(`${partition}: ${before} to ${present}`);

@@ -69,8 +69,8 @@ describe('data loss estimates of cluster elect', () => {
   it('rank a partly replicated log by the records it holds', async () => {
     const { copied, preview, runCli } = await halfCopied('wait');
     expect(await preview()).toMatchObject([
-      { node: 3, minRecordsLost: 0 },
-      { node: 4, minRecordsLost: copied - 2 },
+      { nodeId: 3, minRecordsLost: 0 },
+      { nodeId: 4, minRecordsLost: copied - 2 },
     ]);
     expect((await runCli('t/0 --unclean')).out).toContain('node 3 now leads t/0');
   });
@@ -99,8 +99,8 @@ describe('data loss estimates of cluster elect', () => {
     for (const node of [first, third]) node.start();
     await time.advance(4_000);
     expect(await preview()).toMatchObject([
-      { node: 2, storedEnd: 12n, minRecordsLost: 3 },
-      { node: 4, storedEnd: 5n, minRecordsLost: 0 },
+      { nodeId: 2, storedEnd: 12n, minRecordsLost: 3 },
+      { nodeId: 4, storedEnd: 5n, minRecordsLost: 0 },
     ]);
   });
 
@@ -114,7 +114,7 @@ describe('data loss estimates of cluster elect', () => {
     await time.advance(4_000);
     expect(await preview()).toMatchObject([
       {
-        node: 4,
+        nodeId: 4,
         reason: 'has all records acknowledged at acks=all, but may lack semi-sync writes',
       },
     ]);
@@ -158,8 +158,8 @@ describe('data loss estimates of cluster elect', () => {
     third.start();
     await time.advance(4_000);
     expect(await preview()).toMatchObject([
-      { node: 3, minRecordsLost: 32 - storedAt(second.id) },
-      { node: 4, minRecordsLost: 0 },
+      { nodeId: 3, minRecordsLost: 32 - storedAt(second.id) },
+      { nodeId: 4, minRecordsLost: 0 },
     ]);
     expect((await runCli('t/0 --unclean')).out).toContain('node 4 now leads t/0');
   });
@@ -208,8 +208,8 @@ describe('data loss estimates of cluster elect', () => {
     third.start();
     await time.advance(4_000);
     const ranked = () => [
-      { node: 2, minRecordsLost: 32 - storedAt(first.id) },
-      { node: 4, minRecordsLost: 0 },
+      { nodeId: 2, minRecordsLost: 32 - storedAt(first.id) },
+      { nodeId: 4, minRecordsLost: 0 },
     ];
     expect(await preview()).toMatchObject(ranked());
     first.restart();

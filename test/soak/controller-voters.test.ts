@@ -95,7 +95,7 @@ describe('controller quorum', () => {
       }
       await waitForLeader(client, place, 3);
       const { voters } = await client.admin.describeCluster();
-      expect(voters.map(({ node }) => node).sort((a, b) => a - b)).toEqual([1, 2, 3]);
+      expect(voters.map(({ nodeId: node }) => node).sort((a, b) => a - b)).toEqual([1, 2, 3]);
       await expectReplicated(client, place, { history: writer.history, replicas: [1, 2, 3] });
       // The rebuilt quorum no longer depends on the survivor.
       const later = new SteadyWriter(client, { topic: place.topic });
@@ -119,7 +119,7 @@ async function activeNode(client: Client): Promise<number> {
 
 async function storageOf(client: Client, node: number): Promise<string | undefined> {
   const { voters } = await client.admin.describeCluster();
-  return voters.find((voter) => voter.node === node)?.storageId;
+  return voters.find((voter) => voter.nodeId === node)?.storageId;
 }
 
 function brokerArgs(node: ProcessNode): string[] {

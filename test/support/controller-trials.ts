@@ -26,8 +26,8 @@ export async function killTrial(context: TrialContext): Promise<number> {
 export async function transferTrial(context: TrialContext): Promise<number> {
   const active = await steadyController(context);
   const { voters } = await context.client.admin.describeCluster();
-  const at = voters.findIndex(({ node }) => node === active);
-  const to = voters[(at + 1) % voters.length]?.node ?? 0;
+  const at = voters.findIndex(({ nodeId: node }) => node === active);
+  const to = voters[(at + 1) % voters.length]?.nodeId ?? 0;
   const gap = await measureGap(context, async () => {
     await context.client.admin.transferController(to);
     await waitForController(

@@ -50,10 +50,10 @@ export class LockApi {
     return this.#options.lockCoordinator.findAll(listener);
   }
 
-  /** Resolves to the fencing token, or to 0 if the lock was not granted within `waitMs`. */
+  /** Resolves to the fencing token, or to 0 if the lock was not granted within `maxWaitMs`. */
   async acquire(
     context: RequestContext,
-    request: Omit<ClaimRequest, 'principal'> & { readonly waitMs: number },
+    request: Omit<ClaimRequest, 'principal'> & { readonly maxWaitMs: number },
   ): Promise<bigint> {
     checkLockTerms(request);
     checkClientName('claim ID', request.claimId, 1);
@@ -61,7 +61,7 @@ export class LockApi {
     const shard = await this.#shardFor(context, 'write', request.name);
     return shard.acquire(
       { ...request, principal: context.principal.name },
-      this.#wait(context, request.waitMs),
+      this.#wait(context, request.maxWaitMs),
     );
   }
 
@@ -113,10 +113,10 @@ export class LockApi {
 
   async watch(
     context: RequestContext,
-    request: { readonly name: string; readonly knownToken: bigint; readonly waitMs: number },
+    request: { readonly name: string; readonly knownToken: bigint; readonly maxWaitMs: number },
   ): Promise<LockClaimState | undefined> {
     const shard = await this.#shardFor(context, 'describe', request.name);
-    return shard.watch(request.name, request.knownToken, this.#wait(context, request.waitMs));
+    return shard.watch(request.name, request.knownToken, this.#wait(context, request.maxWaitMs));
   }
 
   /** Lists the locks of one shard that the client may describe. */
@@ -167,10 +167,10 @@ export class LockApi {
     return this.#options.lockCoordinator.shardFor(name);
   }
 
-  #wait(context: RequestContext, waitMs: number): LockWait {
+  #wait(context: RequestContext, maxWaitMs: number): LockWait {
     const { clock } = this.#options;
     return {
-      deadlineMs: Math.min(clock.now() + waitMs, responseDeadline(context, clock)),
+      deadlineMs: Math.min(clock.now() + maxWaitMs, responseDeadline(context, clock)),
       signal: context.signal,
     };
   }

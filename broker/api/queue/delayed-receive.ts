@@ -23,7 +23,7 @@ import type { RequestContext } from '../request.ts';
 export interface ReceiveLimits extends Demand {
   /** Exceeded only by the first record. */
   readonly maxBytes: number;
-  readonly waitMs: number;
+  readonly maxWaitMs: number;
   /** Set by a worker that may get a suspect from another broker. */
   readonly skipSuspects?: boolean | undefined;
 }
@@ -118,7 +118,7 @@ export class DelayedReceive {
     try {
       await waitUntil(() => this.#isDone, {
         ...options,
-        deadlineMs: startMs + this.#limits.waitMs,
+        deadlineMs: startMs + this.#limits.maxWaitMs,
       });
       await waitUntil(
         () => this.#isDone || !this.#leaders.some(({ isCatchingUp }) => isCatchingUp),

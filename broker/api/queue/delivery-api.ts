@@ -96,7 +96,7 @@ export class DeliveryApi {
       this.#authorize(request, context) ?? (await findQueue(this.#options, context, request.queue));
     const quota = admission.quotas.fetch;
     const deadlineMs = Math.min(
-      clock.now() + Math.min(request.waitMs, maxFetchWaitMs),
+      clock.now() + Math.min(request.maxWaitMs, maxFetchWaitMs),
       responseDeadline(context, clock),
     );
     const isWithinQuota =
@@ -171,7 +171,7 @@ export class DeliveryApi {
     const rotated = leaders.splice(random.below(Math.max(1, leaders.length))).concat(leaders);
     const receive = new DelayedReceive(
       rotated,
-      failed.length > 0 ? { ...request, waitMs: 0 } : request,
+      failed.length > 0 ? { ...request, maxWaitMs: 0 } : request,
       context,
       this.#options,
     );

@@ -70,10 +70,10 @@ async function crashIsolatedLeader(
   for (const [partition, acks] of levels.entries()) {
     await waitForLeader(client, { topic, partition }, 3);
     const survives = acks !== 'leader';
-    for (const node of placement) {
-      const found = await readValues(cluster, { topic, partition, node }, survives ? 2 : 1);
+    for (const nodeId of placement) {
+      const found = await readValues(cluster, { topic, partition, nodeId }, survives ? 2 : 1);
       claims.equals(
-        `Node ${node} ${survives ? 'has' : 'lost'} the record written at acks=${acks}.`,
+        `Node ${nodeId} ${survives ? 'has' : 'lost'} the record written at acks=${acks}.`,
         found,
         survives ? ['before', 'alone'] : ['before'],
       );
@@ -129,9 +129,9 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
 
   story.chapter('An operator previews an unclean election and accepts the loss.');
   const { candidates } = await client.admin.electLeader(payments, { unclean: true, dryRun: true });
-  for (const { node, storedEnd, suspect, reason } of candidates)
+  for (const { nodeId, storedEnd, suspect, reason } of candidates)
     story.observe(
-      `highwater cluster elect ${payments.topic}/0 --dry-run: node ${node}${suspect ? ', suspect' : ''}, stored end ${storedEnd}, ${reason}`,
+      `highwater cluster elect ${payments.topic}/0 --dry-run: node ${nodeId}${suspect ? ', suspect' : ''}, stored end ${storedEnd}, ${reason}`,
     );
   await client.admin.electLeader(payments, { unclean: true, leader: 1 });
   await until(
@@ -139,13 +139,13 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
     ({ leader }) => leader === 1,
     'node 1 leads',
   );
-  const found = await readValues(cluster, { ...payments, node: 1 }, 1);
+  const found = await readValues(cluster, { ...payments, nodeId: 1 }, 1);
   claims.equals('Nodes 2 and 3 stored the semi-sync record.', holders, [2, 3]);
   claims.equals('The partition waited for the operator.', leaderless, true);
   claims.equals('The partition reported what it was waiting for.', waitingFor !== '', true);
   claims.equals(
     'The dry run lists node 1 and its stored end.',
-    candidates.some(({ node, storedEnd }) => node === 1 && storedEnd === 1n),
+    candidates.some(({ nodeId, storedEnd }) => nodeId === 1 && storedEnd === 1n),
     true,
   );
   claims.equals('Only the record on all three replicas survived the unclean election.', found, [
@@ -175,12 +175,12 @@ async function staysWithoutLeader({ client }: LessonCluster): Promise<boolean> {
 async function readValues(
   { client }: LessonCluster,
   {
-    node,
+    nodeId,
     ...target
-  }: { readonly topic: string; readonly partition: number; readonly node: number },
+  }: { readonly topic: string; readonly partition: number; readonly nodeId: number },
   count: number,
 ): Promise<string[]> {
   const read = async () =>
-    (await readReplica(client, target, node)).map(({ value }) => value.toString());
+    (await readReplica(client, target, nodeId)).map(({ value }) => value.toString());
   return until(read, (texts) => texts.length >= count, `${count} records`, 3_000).catch(read);
 }

@@ -67,10 +67,10 @@ export function registerTransactionAdmin(router: KafkaRouter, { transactions }: 
       return {
         unknownStateFilters: [...states].filter((state) => !knownStates.has(state)),
         transactionStates: listed
-          .map(({ transactionalId, producerId, phase }) => ({
+          .map(({ transactionalId, producerId, state }) => ({
             transactionalId,
             producerId,
-            transactionState: stateNames[phase],
+            transactionState: stateNames[state],
           }))
           .filter(({ transactionState }) => states.size === 0 || states.has(transactionState))
           .filter(({ producerId }) => producers.size === 0 || producers.has(producerId)),
@@ -125,7 +125,7 @@ function describedTransaction(details: TransactionDetails): DescribedTransaction
   }
   return {
     ...details,
-    transactionState: stateNames[details.phase],
+    transactionState: stateNames[details.state],
     transactionTimeoutMs: details.timeoutMs,
     transactionStartTimeMs: details.startedAtMs ?? -1,
     topics: Array.from(byTopic, ([topic, partitions]) => ({ topic, partitions })),

@@ -10,7 +10,7 @@ import { assignReplicas, type Layout, type PartitionDraft, type TopicDraft } fro
 
 /** A step in the search: `node` has one surplus leadership in `topic`, or else cluster-wide. */
 interface PathStep {
-  readonly node: NodeId;
+  readonly nodeId: NodeId;
   readonly topic: TopicDraft | undefined;
   /** The partition whose leadership moves from the previous step's broker to this one. */
   readonly partition?: PartitionDraft;
@@ -30,10 +30,10 @@ export function balanceLeaders(layout: Layout): void {
 function shiftOneLeadership(layout: Layout, topic: TopicDraft | undefined): boolean {
   const { leaders } = topic ?? layout;
   const heaviestFirst = layout.serving.toSorted((a, b) => leaders.get(b) - leaders.get(a) || a - b);
-  for (const node of heaviestFirst) {
-    const isLighter = (other: NodeId): boolean => leaders.get(node) - leaders.get(other) > 1;
+  for (const nodeId of heaviestFirst) {
+    const isLighter = (other: NodeId): boolean => leaders.get(nodeId) - leaders.get(other) > 1;
     if (!layout.serving.some(isLighter)) return false;
-    let end = findPath(layout, { node, topic }, isLighter);
+    let end = findPath(layout, { nodeId, topic }, isLighter);
     if (end === undefined) continue;
     for (; end !== undefined; end = end.previous) applyStep(layout, end);
     return true;
@@ -45,16 +45,16 @@ function shiftOneLeadership(layout: Layout, topic: TopicDraft | undefined): bool
 function findPath(
   layout: Layout,
   start: PathStep,
-  canTake: (node: NodeId) => boolean,
+  canTake: (nodeId: NodeId) => boolean,
 ): PathStep | undefined {
   const seen = new Map<TopicDraft | undefined, Set<NodeId>>();
   const queue = [start];
   for (const step of queue) {
     for (const next of nextSteps(layout, step, start.topic === undefined)) {
       const nodes = seen.get(next.topic) ?? new Set();
-      if (nodes.has(next.node)) continue;
-      seen.set(next.topic, nodes.add(next.node));
-      if (next.topic === start.topic && canTake(next.node)) return next;
+      if (nodes.has(next.nodeId)) continue;
+      seen.set(next.topic, nodes.add(next.nodeId));
+      if (next.topic === start.topic && canTake(next.nodeId)) return next;
       queue.push(next);
     }
   }
@@ -63,12 +63,12 @@ function findPath(
 
 /** A cluster-wide surplus may pass through any topic in which the broker has one to spare. */
 function* nextSteps(layout: Layout, step: PathStep, isClusterWide: boolean): Generator<PathStep> {
-  const { node, topic } = step;
+  const { nodeId, topic } = step;
   if (topic !== undefined) yield* stepsWithinTopic(layout, { ...step, topic }, isClusterWide);
   else
     for (const other of layout.topics)
-      if (other.leaders.get(node) > Math.floor(fairShare(layout, other)))
-        yield* stepsWithinTopic(layout, { node, topic: other, previous: step }, true);
+      if (other.leaders.get(nodeId) > Math.floor(fairShare(layout, other)))
+        yield* stepsWithinTopic(layout, { nodeId, topic: other, previous: step }, true);
 }
 
 /**
@@ -81,26 +81,28 @@ function* stepsWithinTopic(
   step: PathStep & { readonly topic: TopicDraft },
   isClusterWide: boolean,
 ): Generator<PathStep> {
-  const { node: from, topic } = step;
+  const { nodeId: from, topic } = step;
   for (const partition of topic.partitions) {
     if (partition.replicas[0] !== from || !partition.described.canMove) continue;
-    for (const node of partition.replicas) {
-      if (node === from || !layout.serving.includes(node)) continue;
-      const next = { node, topic, partition, previous: step };
-      if (isClusterWide && topic.leaders.get(node) < Math.ceil(fairShare(layout, topic)))
-        yield { node, topic: undefined, previous: next };
+    for (const nodeId of partition.replicas) {
+      if (nodeId === from || !layout.serving.includes(nodeId)) continue;
+      const next = { nodeId, topic, partition, previous: step };
+      if (isClusterWide && topic.leaders.get(nodeId) < Math.ceil(fairShare(layout, topic)))
+        yield { nodeId, topic: undefined, previous: next };
       yield next;
     }
   }
 }
 
 function fairShare({ serving }: Layout, { leaders }: TopicDraft): number {
-  return serving.reduce((sum, node) => sum + leaders.get(node), 0) / serving.length;
+  return serving.reduce((sum, nodeId) => sum + leaders.get(nodeId), 0) / serving.length;
 }
 
-function applyStep(layout: Layout, { node, topic, partition }: PathStep): void {
+function applyStep(layout: Layout, { nodeId, topic, partition }: PathStep): void {
   const first = partition?.replicas[0];
   if (partition === undefined || topic === undefined || first === undefined) return;
-  const swapped = partition.replicas.map((id) => (id === node ? first : id === first ? node : id));
+  const swapped = partition.replicas.map((id) =>
+    id === nodeId ? first : id === first ? nodeId : id,
+  );
   assignReplicas(layout, topic, partition, swapped);
 }

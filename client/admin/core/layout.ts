@@ -9,7 +9,7 @@ import type { BrokerMachines } from '../../../proto/metadata/machines.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 
 export interface DescribedBroker {
-  readonly node: NodeId;
+  readonly nodeId: NodeId;
   readonly rack: string;
   readonly machine?: string | undefined;
   /** Not fenced, drained or being removed. */
@@ -35,12 +35,12 @@ export interface DescribedCluster {
 export class Counts {
   readonly #byNode = new Map<NodeId, number>();
 
-  get(node: NodeId): number {
-    return this.#byNode.get(node) ?? 0;
+  get(nodeId: NodeId): number {
+    return this.#byNode.get(nodeId) ?? 0;
   }
 
-  add(node: NodeId, count: number): void {
-    this.#byNode.set(node, this.get(node) + count);
+  add(nodeId: NodeId, count: number): void {
+    this.#byNode.set(nodeId, this.get(nodeId) + count);
   }
 }
 
@@ -71,9 +71,9 @@ export function createLayout({ brokers, topics }: DescribedCluster): Layout {
   const clusterLoad = emptyLoad();
   return {
     ...clusterLoad,
-    serving: brokers.filter(({ isServing }) => isServing).map(({ node }) => node),
-    racks: new Map(brokers.map(({ node, rack }) => [node, rack])),
-    machines: new Map(brokers.map((broker) => [broker.node, broker])),
+    serving: brokers.filter(({ isServing }) => isServing).map(({ nodeId }) => nodeId),
+    racks: new Map(brokers.map(({ nodeId, rack }) => [nodeId, rack])),
+    machines: new Map(brokers.map((broker) => [broker.nodeId, broker])),
     topics: topics.map((partitions) => {
       const topicLoad = emptyLoad();
       for (const { replicas } of partitions)
@@ -102,7 +102,7 @@ export function assignReplicas(
 
 /** Whether the draft changes the partition's replicas or their order. */
 export function isMoved({ described, replicas }: PartitionDraft): boolean {
-  return replicas.some((node, i) => node !== described.replicas[i]);
+  return replicas.some((nodeId, i) => nodeId !== described.replicas[i]);
 }
 
 function emptyLoad(): BrokerLoad {
@@ -110,6 +110,6 @@ function emptyLoad(): BrokerLoad {
 }
 
 function count({ replicas, leaders }: BrokerLoad, nodes: readonly NodeId[], delta: 1 | -1): void {
-  for (const node of nodes) replicas.add(node, delta);
+  for (const nodeId of nodes) replicas.add(nodeId, delta);
   if (nodes[0] !== undefined) leaders.add(nodes[0], delta);
 }

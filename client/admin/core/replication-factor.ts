@@ -2,7 +2,7 @@
 import { findNeighbor, mayHostReplica } from '../../../proto/metadata/machines.ts';
 
 interface Broker {
-  readonly node: number;
+  readonly nodeId: number;
   readonly rack: string;
   readonly machine?: string | undefined;
   readonly isServing: boolean;
@@ -28,17 +28,18 @@ export function planReplicationFactor(
   partitions: readonly Placement[],
   factor: number,
 ): { partition: number; from: readonly number[]; to: readonly number[] }[] {
-  const byId = new Map(brokers.map((broker) => [broker.node, broker]));
-  const loads = new Map(brokers.map(({ node, replicas }) => [node, replicas]));
-  const serving = brokers.filter(({ isServing }) => isServing).map(({ node }) => node);
-  const load = (node: number): number => loads.get(node) ?? 0;
+  const byId = new Map(brokers.map((broker) => [broker.nodeId, broker]));
+  const loads = new Map(brokers.map(({ nodeId, replicas }) => [nodeId, replicas]));
+  const serving = brokers.filter(({ isServing }) => isServing).map(({ nodeId }) => nodeId);
+  const load = (nodeId: number): number => loads.get(nodeId) ?? 0;
   return partitions
     .filter(({ replicas }) => replicas.length !== factor)
     .map(({ partition, leader, replicas, isr }) => {
       let to = [...replicas];
-      const inRack = (node: number): number =>
-        to.filter((other) => byId.get(other)?.rack === byId.get(node)?.rack).length;
-      const sharing = (node: number): number => Number(findNeighbor(byId, to, node) !== undefined);
+      const inRack = (nodeId: number): number =>
+        to.filter((other) => byId.get(other)?.rack === byId.get(nodeId)?.rack).length;
+      const sharing = (nodeId: number): number =>
+        Number(findNeighbor(byId, to, nodeId) !== undefined);
       const byUsage = (a: number, b: number): number =>
         sharing(a) - sharing(b) || inRack(a) - inRack(b) || load(a) - load(b);
       const bySync = (a: number, b: number): number =>
@@ -46,10 +47,10 @@ export function planReplicationFactor(
       const isAddingReplicas = to.length < factor;
       while (to.length !== factor) {
         const [chosen] = isAddingReplicas
-          ? serving.filter((node) => mayHostReplica(byId, to, node)).sort(byUsage)
-          : to.filter((node) => node !== leader).sort((a, b) => bySync(a, b) || byUsage(b, a));
+          ? serving.filter((nodeId) => mayHostReplica(byId, to, nodeId)).sort(byUsage)
+          : to.filter((nodeId) => nodeId !== leader).sort((a, b) => bySync(a, b) || byUsage(b, a));
         if (chosen === undefined) break;
-        to = isAddingReplicas ? [...to, chosen] : to.filter((node) => node !== chosen);
+        to = isAddingReplicas ? [...to, chosen] : to.filter((nodeId) => nodeId !== chosen);
         loads.set(chosen, load(chosen) + (isAddingReplicas ? 1 : -1));
       }
       return { partition, from: replicas, to };

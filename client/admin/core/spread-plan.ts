@@ -22,7 +22,7 @@ export interface PlannedMove {
 /** A broker's load before and after a {@link SpreadPlan}. */
 export interface BrokerBalance {
   /** Node ID. */
-  readonly node: NodeId;
+  readonly nodeId: NodeId;
   /** False if the broker is fenced, drained or being removed. It then receives nothing. */
   readonly isServing: boolean;
   /** Current number of replicas. */
@@ -54,20 +54,20 @@ export function planSpread(cluster: DescribedCluster): Omit<SpreadPlan, 'leaderl
   const moves = collectMoves(after);
   return {
     moves: [...moves.filter(copiesData), ...moves.filter((move) => !copiesData(move))],
-    brokers: cluster.brokers.map(({ node, isServing }) => ({
-      node,
+    brokers: cluster.brokers.map(({ nodeId, isServing }) => ({
+      nodeId,
       isServing,
-      replicas: before.replicas.get(node),
-      replicasAfter: after.replicas.get(node),
-      preferred: before.leaders.get(node),
-      preferredAfter: after.leaders.get(node),
+      replicas: before.replicas.get(nodeId),
+      replicasAfter: after.replicas.get(nodeId),
+      preferred: before.leaders.get(nodeId),
+      preferredAfter: after.leaders.get(nodeId),
     })),
   };
 }
 
 /** Whether the move adds a replica, as opposed to only reordering. */
 export function copiesData({ from, to }: Pick<PlannedMove, 'from' | 'to'>): boolean {
-  return to.some((node) => !from.includes(node));
+  return to.some((nodeId) => !from.includes(nodeId));
 }
 
 function collectMoves({ topics }: Layout): PlannedMove[] {
@@ -89,7 +89,7 @@ function collectMoves({ topics }: Layout): PlannedMove[] {
  */
 function balanceSuccessors({ serving, topics }: Layout): void {
   const successorsByLeader = new Map<NodeId, Counts>();
-  const inactiveRank = (node: NodeId): number => (serving.includes(node) ? 0 : 1);
+  const inactiveRank = (nodeId: NodeId): number => (serving.includes(nodeId) ? 0 : 1);
   const all = topics.flatMap(({ partitions }) =>
     partitions.map((partition) => ({ partition, moves: isMoved(partition) })),
   );

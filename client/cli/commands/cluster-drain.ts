@@ -20,27 +20,33 @@ export const clusterDrainCommand: Command = {
   examples: ['highwater cluster drain 2', 'highwater cluster drain 2 --undo'],
   run: (context) =>
     withClient(context, async (client) => {
-      const node = nodeArgument(context);
+      const nodeId = nodeArgument(context);
       const { signal } = context;
       const { leadersLeft, blockedLeaderships, isRequested } = context.has('undo')
-        ? { ...(await client.admin.drainBroker(node, { signal, undo: true })), isRequested: false }
-        : await drainAndWait(client, node, context);
+        ? {
+            ...(await client.admin.drainBroker(nodeId, { signal, undo: true })),
+            isRequested: false,
+          }
+        : await drainAndWait(client, nodeId, context);
       const state =
         leadersLeft === 0 ? 'is drained and leads no partitions' : 'is not fully drained';
-      context.output.result(`Node ${node} ${isRequested ? state : 'is no longer being drained'}.`, {
-        node,
-        leadersLeft,
-      });
+      context.output.result(
+        `Node ${nodeId} ${isRequested ? state : 'is no longer being drained'}.`,
+        {
+          nodeId,
+          leadersLeft,
+        },
+      );
       if (context.has('undo')) return exitCodes.ok;
       if (!isRequested) {
         context.output.note(
-          `The drain was cancelled by another client. Node ${node} can lead again.`,
+          `The drain was cancelled by another client. Node ${nodeId} can lead again.`,
         );
         return exitCodes.failed;
       }
       if (leadersLeft === 0) return exitCodes.ok;
       context.output.note(
-        `Node ${node} still leads, or may be re-elected for, these partitions because no other in-sync replica can take over:`,
+        `Node ${nodeId} still leads, or may be re-elected for, these partitions because no other in-sync replica can take over:`,
       );
       for (const { topic, partition, replicas, isr } of blockedLeaderships)
         context.output.note(
@@ -56,7 +62,7 @@ type Drain = DrainProgress & Pick<DecommissionProgress, 'isRequested'>;
 /** Starts the drain and waits until it completes, is blocked or is cancelled. */
 async function drainAndWait(
   { admin }: Client,
-  node: number,
+  nodeId: number,
   context: CommandContext,
 ): Promise<Drain> {
   const { signal } = context;
@@ -66,8 +72,8 @@ async function drainAndWait(
     // Request the drain only once. Repeating it would override another operator's --undo.
     progress =
       progress === undefined
-        ? { ...(await admin.drainBroker(node, { signal })), isRequested: true }
-        : await admin.decommissionProgress(node, { signal });
+        ? { ...(await admin.drainBroker(nodeId, { signal })), isRequested: true }
+        : await admin.decommissionProgress(nodeId, { signal });
     const { leadersLeft, blockedLeaderships, isRequested } = progress;
     if (!isRequested) return 0;
     blockedPolls = blockedLeaderships.length < leadersLeft ? 0 : blockedPolls + 1;
@@ -77,10 +83,10 @@ async function drainAndWait(
     await pollUntilZero(
       context,
       countRemaining,
-      (count) => `node ${node} still leads ${plural(count, 'partition')}`,
+      (count) => `node ${nodeId} still leads ${plural(count, 'partition')}`,
     );
   } catch (caught) {
-    const hint = `The drain continues in the background. To cancel it, run "highwater cluster drain ${node} --undo".`;
+    const hint = `The drain continues in the background. To cancel it, run "highwater cluster drain ${nodeId} --undo".`;
     if (progress !== undefined) context.output.note(hint);
     throw caught;
   }

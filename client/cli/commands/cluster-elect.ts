@@ -25,7 +25,7 @@ const transferTimeoutMs = 10_000;
 const leaderPollMs = 100;
 const maxConcurrentElections = 32;
 const candidateColumns = [
-  'node',
+  'nodeId',
   'verifiedEpoch',
   'storedEnd',
   'minRecordsLost',
@@ -169,7 +169,7 @@ function warnAboutUnresponsive(
   candidates: readonly LossPreviewInfo[],
 ): void {
   const unresponsive =
-    before?.replicas.filter((id) => !candidates.some(({ node }) => node === id)) ?? [];
+    before?.replicas.filter((id) => !candidates.some(({ nodeId }) => nodeId === id)) ?? [];
   if (unresponsive.length === 0) return;
   output.note(
     `${topic}/${partition} has no leader, and ${nodeList(unresponsive, ' has', ' have')} not responded. Records stored only there are not counted, and an unclean election would lose them.`,
@@ -304,7 +304,7 @@ async function electInTopic(
   const attempt = async (state: PartitionInfo): Promise<Attempt> => {
     const target = { topic, partition: state.partition };
     const { candidates } = await admin.electLeader(target, { dryRun: true, signal });
-    const responded = candidates.map(({ node }) => node);
+    const responded = candidates.map(({ nodeId }) => nodeId);
     // Keep a --without node that did respond. If the list ended up empty, the controller would wait
     // for every running replica.
     const expectedCandidates = state.replicas.filter(
@@ -361,7 +361,7 @@ function printAttempts(output: Output, attempts: readonly Attempt[]): void {
       partition,
       leader,
       unclean: isElected,
-      storedEnd: candidates.find(({ node }) => node === leader)?.storedEnd,
+      storedEnd: candidates.find(({ nodeId }) => nodeId === leader)?.storedEnd,
     })),
   );
 }

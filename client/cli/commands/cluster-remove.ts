@@ -25,32 +25,32 @@ export const clusterRemoveCommand: Command = {
   examples: ['highwater cluster remove 4'],
   run: (context) =>
     withClient(context, async (client) => {
-      const node = nodeArgument(context);
+      const nodeId = nodeArgument(context);
       const { output } = context;
       const { replicasLeft, blockedReplicas, isRequested } = await removeAndWait(
         client,
-        node,
+        nodeId,
         context,
       );
-      output.result(`Node ${node} has ${plural(replicasLeft, 'replica')} left.`, {
-        node,
+      output.result(`Node ${nodeId} has ${plural(replicasLeft, 'replica')} left.`, {
+        nodeId,
         replicasLeft,
       });
       if (!isRequested) {
         output.note(
-          `The removal was cancelled by another client. Node ${node} keeps its remaining replicas.`,
+          `The removal was cancelled by another client. Node ${nodeId} keeps its remaining replicas.`,
         );
         return exitCodes.failed;
       }
       if (replicasLeft === 0) return exitCodes.ok;
-      output.note(`These replicas cannot be moved off node ${node}:`);
+      output.note(`These replicas cannot be moved off node ${nodeId}:`);
       for (const { topic, partition, replicas, waitsFor, blockedReason } of blockedReplicas) {
         const fenced = waitsFor.length === 0 ? [] : [`is waiting for fenced ${nodeList(waitsFor)}`];
         const reason =
           fenced.concat(blockedReason ?? []).join('; ') || 'no other node is available';
         output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${reason}`);
       }
-      reportRemovalContinues(context, node);
+      reportRemovalContinues(context, nodeId);
       return exitCodes.failed;
     }),
 };
@@ -60,7 +60,7 @@ type Removal = RemovalProgress & Pick<DecommissionProgress, 'isRequested'>;
 /** Starts the removal and waits until it completes, is blocked or is cancelled. */
 async function removeAndWait(
   client: Client,
-  node: number,
+  nodeId: number,
   context: CommandContext,
 ): Promise<Removal> {
   const { signal } = context;
@@ -72,8 +72,8 @@ async function removeAndWait(
     // Request the removal only once. Repeating it would override another operator's cancellation.
     progress =
       progress === undefined
-        ? { ...(await client.admin.removeBroker(node, { signal })), isRequested: true }
-        : await client.admin.decommissionProgress(node, { signal });
+        ? { ...(await client.admin.removeBroker(nodeId, { signal })), isRequested: true }
+        : await client.admin.decommissionProgress(nodeId, { signal });
     const { replicasLeft, blockedReplicas, isRequested } = progress;
     if (!isRequested) return 0;
     const isStuck =
@@ -81,7 +81,7 @@ async function removeAndWait(
     blockedPolls = isStuck ? blockedPolls + 1 : 0;
     idlePolls = replicasLeft === before ? idlePolls + 1 : 0;
     const isIdle = idlePolls > 0 && idlePolls % maxIdlePolls === 0;
-    if (isIdle && (await isOnlyDrained(client, node, signal))) {
+    if (isIdle && (await isOnlyDrained(client, nodeId, signal))) {
       progress = { ...progress, isRequested: false };
       return 0;
     }
@@ -92,11 +92,11 @@ async function removeAndWait(
     await pollUntilZero(
       context,
       countRemaining,
-      (count) => `node ${node} still holds ${plural(count, 'replica')}`,
+      (count) => `node ${nodeId} still holds ${plural(count, 'replica')}`,
     );
   } catch (caught) {
     if (progress === undefined) throw caught;
-    reportRemovalContinues(context, node);
+    reportRemovalContinues(context, nodeId);
     throw caught;
   }
   return progress ?? { replicasLeft: 0, blockedReplicas: [], isRequested: true };
@@ -108,11 +108,11 @@ async function removeAndWait(
  */
 async function isOnlyDrained(
   { admin }: Client,
-  node: number,
+  nodeId: number,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { brokers } = await admin.describeCluster({ signal });
-  return brokers.some((broker) => broker.node === node && broker.state.endsWith('drain'));
+  return brokers.some((broker) => broker.nodeId === nodeId && broker.state.endsWith('drain'));
 }
 
 /**
@@ -151,8 +151,8 @@ async function reportSlowReassignments(
     );
 }
 
-function reportRemovalContinues({ output }: CommandContext, node: number): void {
+function reportRemovalContinues({ output }: CommandContext, nodeId: number): void {
   output.note(
-    `The removal continues in the background. To cancel it and keep the remaining replicas, run "highwater cluster drain ${node} --undo".`,
+    `The removal continues in the background. To cancel it and keep the remaining replicas, run "highwater cluster drain ${nodeId} --undo".`,
   );
 }

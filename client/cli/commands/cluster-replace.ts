@@ -49,15 +49,18 @@ export const clusterReplaceCommand: Command = {
       if (nodes.length > 1 && context.has('address'))
         throw new UsageError('--address requires a single node');
       const cluster = await client.admin.describeCluster({ signal: context.signal });
-      const members = nodes.map((node) => findMember(cluster, node));
+      const members = nodes.map((nodeId) => findMember(cluster, nodeId));
       for (const member of members) await waitToJoin(client, context, member);
-      for (const { node, voter } of members) {
-        await waitForReplicas(client, context, node);
+      for (const { nodeId, voter } of members) {
+        await waitForReplicas(client, context, nodeId);
         const isVoter = voter !== undefined;
-        context.output.result(`Node ${node} is in sync, and is ${isVoter ? 'a' : 'not a'} voter.`, {
-          node,
-          isVoter,
-        });
+        context.output.result(
+          `Node ${nodeId} is in sync, and is ${isVoter ? 'a' : 'not a'} voter.`,
+          {
+            nodeId,
+            isVoter,
+          },
+        );
       }
       return exitCodes.ok;
     }),
@@ -65,17 +68,17 @@ export const clusterReplaceCommand: Command = {
 
 /** The roles that a node had when the command started. */
 interface Member {
-  readonly node: number;
+  readonly nodeId: number;
   readonly isBroker: boolean;
   readonly voter: VoterInfo | undefined;
 }
 
-function findMember({ brokers, voters }: ClusterInfo, node: number): Member {
-  const isBroker = brokers.some((broker) => broker.node === node);
-  const voter = voters.find((candidate) => candidate.node === node);
-  if (isBroker || voter !== undefined) return { node, isBroker, voter };
+function findMember({ brokers, voters }: ClusterInfo, nodeId: number): Member {
+  const isBroker = brokers.some((broker) => broker.nodeId === nodeId);
+  const voter = voters.find((candidate) => candidate.nodeId === nodeId);
+  if (isBroker || voter !== undefined) return { nodeId, isBroker, voter };
   throw new UsageError(
-    `node ${node} is neither a broker nor a voter. Run "highwater cluster describe" to list them.`,
+    `node ${nodeId} is neither a broker nor a voter. Run "highwater cluster describe" to list them.`,
   );
 }
 
@@ -100,40 +103,44 @@ async function waitToJoin(client: Client, context: CommandContext, member: Membe
 async function join(
   { admin }: Client,
   context: CommandContext,
-  { node, isBroker, voter }: Member,
+  { nodeId, isBroker, voter }: Member,
 ): Promise<void> {
   const { signal } = context;
   const { brokers } = await admin.describeCluster({ signal });
   if (
     isBroker &&
-    !brokers.some((broker) => broker.node === node && broker.state.startsWith('active'))
+    !brokers.some((broker) => broker.nodeId === nodeId && broker.state.startsWith('active'))
   )
     throw new HighwaterError(
       'BROKER_FENCED',
-      `node ${node} is down; start its replacement with node-id ${node} and an empty data directory`,
+      `node ${nodeId} is down; start its replacement with node-id ${nodeId} and an empty data directory`,
     );
   if (voter === undefined) return;
   // The controller takes a broker's address from its new registration.
   const address = context.option('address') ?? (isBroker ? '' : voter.address);
-  await admin.addVoter(node, { replace: true, address, signal });
+  await admin.addVoter(nodeId, { replace: true, address, signal });
 }
 
 /** Throws if only replicas remain that have no leader to copy from. */
-function waitForReplicas({ admin }: Client, context: CommandContext, node: number): Promise<void> {
+function waitForReplicas(
+  { admin }: Client,
+  context: CommandContext,
+  nodeId: number,
+): Promise<void> {
   let leaderlessPolls = 0;
   const countLagging = async (): Promise<number> => {
-    const lagging = await admin.laggingReplicas(node, { signal: context.signal });
+    const lagging = await admin.laggingReplicas(nodeId, { signal: context.signal });
     leaderlessPolls = lagging.some(({ leader }) => leader !== undefined) ? 0 : leaderlessPolls + 1;
     const [first] = lagging;
     if (first === undefined || leaderlessPolls <= maxLeaderlessPolls) return lagging.length;
     throw new HighwaterError(
       'INVALID_REASSIGNMENT',
-      `node ${node} has joined, but has no leader to copy ${plural(lagging.length, 'partition')} from; start with "highwater cluster elect ${first.topic}/${first.partition} --dry-run"`,
+      `node ${nodeId} has joined, but has no leader to copy ${plural(lagging.length, 'partition')} from; start with "highwater cluster elect ${first.topic}/${first.partition} --dry-run"`,
     );
   };
   return pollUntilZero(
     context,
     countLagging,
-    (count) => `node ${node} is still copying ${plural(count, 'replica')}`,
+    (count) => `node ${nodeId} is still copying ${plural(count, 'replica')}`,
   );
 }

@@ -86,7 +86,7 @@ function printPlan(output: Output, plan: SpreadPlan): void {
     output.print('');
   }
   output.rows(
-    ['node', 'isServing', 'replicas', 'replicasAfter', 'preferred', 'preferredAfter'],
+    ['nodeId', 'isServing', 'replicas', 'replicasAfter', 'preferred', 'preferredAfter'],
     brokers.map((broker) => ({ ...broker })),
   );
   output.print('');
@@ -96,9 +96,9 @@ function printPlan(output: Output, plan: SpreadPlan): void {
 
 function printResult(output: Output, plan: SpreadPlan, moved: number): void {
   output.rows(
-    ['node', 'isServing', 'replicas', 'preferred'],
-    plan.brokers.map(({ node, isServing, replicas, preferred }) => ({
-      node,
+    ['nodeId', 'isServing', 'replicas', 'preferred'],
+    plan.brokers.map(({ nodeId, isServing, replicas, preferred }) => ({
+      nodeId,
       isServing,
       replicas,
       preferred,

@@ -32,16 +32,16 @@ export const clusterVotersCommand: Command = {
   ],
   run: (context) =>
     withClient(context, async (client) => {
-      const [action = 'list', node] = context.positionals;
-      if (action !== 'list') await runAction(context, client, action, node);
-      else if (node !== undefined) throw new UsageError('"list" takes no node argument');
+      const [action = 'list', nodeId] = context.positionals;
+      if (action !== 'list') await runAction(context, client, action, nodeId);
+      else if (nodeId !== undefined) throw new UsageError('"list" takes no node argument');
       const { voters, status } = await client.admin.health({ signal: context.signal });
       if (status === 'unknown') warnIfStale(context.output, 'quorum', undefined);
       context.output.rows(
-        ['node', 'address', 'status', 'isActive', 'isLearner', 'hasLostStorage', 'storageId'],
+        ['nodeId', 'address', 'status', 'isActive', 'isLearner', 'hasLostStorage', 'storageId'],
         voters.map((voter) => ({ ...voter })),
       );
-      for (const { node: id, hasLostStorage } of voters)
+      for (const { nodeId: id, hasLostStorage } of voters)
         if (hasLostStorage)
           context.output.note(
             `node ${id} cannot vote because its storage ID has changed. Run "highwater cluster replace ${id}".`,
@@ -59,15 +59,15 @@ async function runAction(
   context: CommandContext,
   client: Client,
   action: string,
-  node: string | undefined,
+  nodeId: string | undefined,
 ): Promise<void> {
   const limits = { signal: context.signal };
-  if (node === undefined) {
+  if (nodeId === undefined) {
     if (action !== 'transfer')
       throw new UsageError('expected "list", "add NODE", "remove NODE" or "transfer [NODE]"');
     return transferController(context, client, await chooseSuccessor(context, client));
   }
-  const id = parseNodeId(node, 'node');
+  const id = parseNodeId(nodeId, 'node');
   const address = context.option('address');
   switch (action) {
     case 'add':
@@ -110,28 +110,28 @@ async function awaitChange(
 async function transferController(
   context: CommandContext,
   client: Client,
-  node: number,
+  nodeId: number,
 ): Promise<void> {
   const { output, signal } = context;
   const clock = commandClock(context);
-  await client.admin.transferController(node, { signal });
+  await client.admin.transferController(nodeId, { signal });
   const deadlineMs = clock.now() + transferTimeoutMs;
-  while ((await client.admin.describeCluster({ signal })).controller !== node) {
+  while ((await client.admin.describeCluster({ signal })).controller !== nodeId) {
     if (clock.now() >= deadlineMs)
       throw new HighwaterError(
         'DEADLINE_EXCEEDED',
-        `node ${node} was not reported as the active controller within ${transferTimeoutMs} ms of the transfer request`,
+        `node ${nodeId} was not reported as the active controller within ${transferTimeoutMs} ms of the transfer request`,
       );
     await sleep(clock, controllerPollMs, signal);
   }
-  output.note(`node ${node} is the active controller`);
+  output.note(`node ${nodeId} is the active controller`);
 }
 
 /** Rejects a mistyped node ID, whose removal would otherwise appear to succeed. */
 async function requireVoter({ signal }: CommandContext, client: Client, id: number): Promise<void> {
   const { voters } = await client.admin.describeCluster({ signal });
-  if (voters.some(({ node }) => node === id)) return;
-  const nodes = voters.map(({ node }) => node).join(', ');
+  if (voters.some(({ nodeId }) => nodeId === id)) return;
+  const nodes = voters.map(({ nodeId }) => nodeId).join(', ');
   throw new UsageError(`node ${id} is not a voter; the voters are ${nodes}`);
 }
 
@@ -141,12 +141,14 @@ async function requireVoter({ signal }: CommandContext, client: Client, id: numb
 async function chooseSuccessor({ signal }: CommandContext, client: Client): Promise<number> {
   const { voters, brokers } = await client.admin.describeCluster({ signal });
   const others = voters.filter(({ isActive, isLearner }) => !isActive && !isLearner);
-  const down = brokers.filter(({ state }) => !state.startsWith('active')).map(({ node }) => node);
+  const down = brokers
+    .filter(({ state }) => !state.startsWith('active'))
+    .map(({ nodeId }) => nodeId);
   const healthy = others.find(
-    ({ node, hasLostStorage }) => !hasLostStorage && !down.includes(node),
+    ({ nodeId, hasLostStorage }) => !hasLostStorage && !down.includes(nodeId),
   );
   const successor = healthy ?? others[0];
   if (successor === undefined)
     throw new UsageError('there is no other voter to transfer the controller role to');
-  return successor.node;
+  return successor.nodeId;
 }

@@ -37,8 +37,8 @@ export const clusterDescribeCommand: Command = {
       if (output.isJson) {
         output.value({
           ...cluster,
-          brokers: brokers.map(({ node }) => node),
-          voters: voters.map(({ node }) => node),
+          brokers: brokers.map(({ nodeId }) => nodeId),
+          voters: voters.map(({ nodeId }) => nodeId),
         });
       } else output.value(cluster);
       output.print('');
@@ -46,13 +46,13 @@ export const clusterDescribeCommand: Command = {
         ? (['machine'] as const)
         : [];
       output.rows(
-        ['node', 'address', 'rack', ...machine, 'state', 'leaders', 'replicas'],
+        ['nodeId', 'address', 'rack', ...machine, 'state', 'leaders', 'replicas'],
         brokers.map((broker) => ({ ...broker, state: isKnown ? broker.state : 'unknown' })),
       );
       output.print('');
       output.rows(
         ['voter', 'address', 'status', 'isActive', 'isLearner'],
-        health.voters.map(({ node, ...voter }) => ({ voter: node, ...voter })),
+        health.voters.map(({ nodeId, ...voter }) => ({ voter: nodeId, ...voter })),
       );
       if (!isKnown) return exitCodes.unreachable;
       suggestSpread(output, brokers);
@@ -65,7 +65,7 @@ function suggestSpread(output: Output, brokers: readonly BrokerInfo[]): void {
   const hasMovableReplicas = brokers.some(({ replicas }) => replicas > 1);
   const empty = brokers.filter(({ state, replicas }) => state === 'active' && replicas === 0);
   if (!hasMovableReplicas || empty.length === 0) return;
-  const nodes = empty.map(({ node }) => node).join(', ');
+  const nodes = empty.map(({ nodeId }) => nodeId).join(', ');
   output.print('');
   const subject = empty.length === 1 ? `Node ${nodes} has` : `Nodes ${nodes} have`;
   output.print(`${subject} no replicas yet. Run "highwater cluster spread" to rebalance.`);

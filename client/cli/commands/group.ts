@@ -68,7 +68,7 @@ export const groupDescribeCommand: Command = {
           [
             'topic',
             'partition',
-            'committed',
+            'committedOffset',
             'highWatermark',
             'lag',
             'lagBytes',
@@ -209,7 +209,7 @@ function lagRows({ partitions }: GroupInfo) {
   return partitions.map((info) => ({
     topic: info.topic,
     partition: info.partition,
-    committed: info.committed,
+    committedOffset: info.committedOffset,
     highWatermark: info.highWatermark,
     lag: info.lagRecords,
     lagBytes: info.lagBytes,

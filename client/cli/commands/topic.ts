@@ -333,7 +333,7 @@ async function planReplicas(
       to: to.map(nodeId),
     }));
   const active = brokers.filter(({ isServing }) => isServing);
-  const machines = new Set(active.map(({ node, machine }) => machine ?? node)).size;
+  const machines = new Set(active.map(({ nodeId, machine }) => machine ?? nodeId)).size;
   throw new HighwaterError(
     'INVALID_REPLICATION_FACTOR',
     `--replication-factor ${factor}: the cluster has only ${plural(active.length, 'active broker')} on ${plural(machines, 'machine')}, and each replica needs its own machine`,

@@ -44,8 +44,8 @@ const memberColumns: readonly Column<GroupView['members'][number]>[] = [
 const offsetColumns: readonly Column<GroupView['partitions'][number]>[] = [
   {
     title: 'Partition',
-    cell: ({ topic, partition, committed }) => (
-      <a href={withQuery(href('records', topic, partition), { from: committed ?? '' })}>
+    cell: ({ topic, partition, committedOffset }) => (
+      <a href={withQuery(href('records', topic, partition), { from: committedOffset ?? '' })}>
         {topic}/{partition}
       </a>
     ),
@@ -54,7 +54,7 @@ const offsetColumns: readonly Column<GroupView['partitions'][number]>[] = [
     title: 'Member',
     cell: ({ memberId }) => (memberId === '' ? 'unassigned' : <code>{memberId}</code>),
   },
-  numberColumn('Committed', (row) => row.committed),
+  numberColumn('Committed', (row) => row.committedOffset),
   numberColumn('High watermark', (row) => row.highWatermark),
   numberColumn('Lag', (row) => row.lagRecords),
   numberColumn('Time lag', (row) => row.lagMs, formatDuration),

@@ -42,7 +42,7 @@ async function readAll(hw: Client, topic: string): Promise<string[]> {
 
 async function committed(hw: Client): Promise<string[]> {
   return (await hw.groups.describe('billing')).partitions
-    .map((entry) => `${entry.topic} ${entry.committed}`)
+    .map((entry) => `${entry.topic} ${entry.committedOffset}`)
     .sort();
 }
 

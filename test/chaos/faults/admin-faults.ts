@@ -41,7 +41,7 @@ async function changeVotersUntil(
   let lastError: unknown;
   const voters = async (): Promise<number[]> => {
     const cluster = await client.admin.describeCluster({ timeoutMs });
-    return cluster.voters.filter(({ isLearner }) => !isLearner).map(({ node }) => node);
+    return cluster.voters.filter(({ isLearner }) => !isLearner).map(({ nodeId: node }) => node);
   };
   const tryChange = async (): Promise<number[]> => {
     const before = await voters();

@@ -78,8 +78,8 @@ describe('GroupAdmin.describe', () => {
     await client.groups.reset('billing', { topic: 'orders', partition: 0, to: 'earliest' });
     await client.producer().send({ topic: 'orders', partition: 1, value: 'a' });
     expect((await client.groups.describe('billing')).partitions).toMatchObject([
-      { partition: 0, committed: 0n, lagRecords: 0n },
-      { partition: 1, committed: undefined, lagRecords: 1n },
+      { partition: 0, committedOffset: 0n, lagRecords: 0n },
+      { partition: 1, committedOffset: undefined, lagRecords: 1n },
     ]);
   });
 });

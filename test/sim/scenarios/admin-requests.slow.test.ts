@@ -93,7 +93,9 @@ describe('requests cancelled while no controller is reachable', () => {
     await run(commitAt(2, ['t'], new AbortController().signal));
     network.healAll();
     await time.advance(1_000);
-    expect((await run(client.groups.describe('g'))).partitions).toMatchObject([{ committed: 2n }]);
+    expect((await run(client.groups.describe('g'))).partitions).toMatchObject([
+      { committedOffset: 2n },
+    ]);
   });
 });
 

@@ -63,7 +63,7 @@ describe('cluster elect --leaderless', () => {
     const { runCli, leaders } = await twoNodesDown();
     const preview = await runCli('--dry-run --unclean --without 2 --json');
     expect(parsed(preview.out)).toMatchObject(
-      ['a', 'a', 'a', 'b'].map((topic) => ({ topic, node: 4, storedEnd: 1 })),
+      ['a', 'a', 'a', 'b'].map((topic) => ({ topic, nodeId: 4, storedEnd: 1 })),
     );
     expect(preview.err).toContain('Node 3 has not responded for a/2,');
     const { code, err } = await runCli('--unclean');

@@ -147,7 +147,7 @@ describe('committed reads', () => {
     const next = await run(consumer[Symbol.asyncIterator]().next());
     if (next.done !== true) await run(consumer.commit(next.value));
     expect((await run(client.groups.describe('g'))).partitions).toMatchObject([
-      { committed: 1n, highWatermark: 5n, lagRecords: 0n },
+      { committedOffset: 1n, highWatermark: 5n, lagRecords: 0n },
     ]);
   });
 });

@@ -44,7 +44,7 @@ describe('Consumer.close timeout', () => {
       );
       await run(consumer.close());
       expect((await run(client.groups.describe('g'))).partitions).toMatchObject([
-        { committed: 1n },
+        { committedOffset: 1n },
       ]);
       expect(failures()).toEqual([]);
     },
@@ -173,7 +173,9 @@ describe('an offset commit whose response is lost', () => {
     await world.time.advance(8_000);
     cluster.rpc.release('host-2', 'c');
     const { code, outcome } = await run(failure);
-    expect((await run(client.groups.describe('g'))).partitions).toMatchObject([{ committed: 1n }]);
+    expect((await run(client.groups.describe('g'))).partitions).toMatchObject([
+      { committedOffset: 1n },
+    ]);
     expect(code).toMatch(/UNKNOWN_MEMBER|STALE_GENERATION/);
     expect(outcome).toBe('maybe-written');
   });

@@ -68,7 +68,7 @@ describe('an offset commit while the groups topic has lost its followers', () =>
     for (const node of followers) node.start();
     await time.advance(10_000);
     const { partitions } = await run(client.groups.describe('g'));
-    expect(partitions).toMatchObject([{ committed: 7n }]);
+    expect(partitions).toMatchObject([{ committedOffset: 7n }]);
     expect(failure).toMatchObject({ code: 'NOT_COORDINATOR', outcome: 'maybe-written' });
   });
 });
@@ -134,7 +134,7 @@ describe('a group request that arrives after its own retry', () => {
     await run(before?.(client.groups) ?? Promise.resolve());
     await run(late(operator.groups));
     await run(resetTo(2n)(operator.groups));
-    expect(await deliver()).toMatchObject([{ committed: 2n }]);
+    expect(await deliver()).toMatchObject([{ committedOffset: 2n }]);
   });
 
   it("does not undo the member's next commit", async () => {
@@ -143,7 +143,7 @@ describe('a group request that arrives after its own retry', () => {
     const consumer = operator.consumer({ group: 'g', topics: ['t'] });
     const records = consumer[Symbol.asyncIterator]();
     for (const _ of 'ab') await run(consumer.commit(await run(nextRecord(records))));
-    expect(await deliver()).toMatchObject([{ committed: 2n }]);
+    expect(await deliver()).toMatchObject([{ committedOffset: 2n }]);
   });
 });
 

@@ -93,7 +93,7 @@ describe('consumer group lag', () => {
       return client.groups.describe('g');
     };
     const { partitions } = await world.time.complete(scenario(), 120_000);
-    expect(partitions).toMatchObject([{ committed: 0n, highWatermark: 1n, lagRecords: 1n }]);
+    expect(partitions).toMatchObject([{ committedOffset: 0n, highWatermark: 1n, lagRecords: 1n }]);
   });
 
   it("uses a tombstone's write time, not its delete horizon", async () => {

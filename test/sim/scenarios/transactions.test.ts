@@ -217,7 +217,7 @@ describe('offsets in a transaction', () => {
       await time.advance(100);
       return (
         (await run(client.groups.describe('g'))).partitions.find(({ partition }) => partition === 0)
-          ?.committed ?? 0n
+          ?.committedOffset ?? 0n
       );
     };
     await run(

@@ -192,7 +192,7 @@ describe('a corrupt replica that is the last one left', () => {
       30_000,
     );
     expect(elected.candidates).toMatchObject([
-      { node: damaged.id, suspect: true, storedEnd: BigInt(records - 1) },
+      { nodeId: damaged.id, suspect: true, storedEnd: BigInt(records - 1) },
     ]);
     damaged.restart();
     await time.advance(10_000);

@@ -116,7 +116,7 @@ export function participantName({ kind, key }: Participant): string {
 
 /** A transactional ID as operators see it. */
 export interface TransactionListing extends TransactionRef {
-  readonly phase: TransactionPhase;
+  readonly state: TransactionPhase;
   readonly number: number;
   readonly timeoutMs: number;
   /** Undefined once the transaction has finished. */
@@ -128,7 +128,7 @@ export function toListing(transactionalId: string, state: TransactionState): Tra
   return {
     transactionalId,
     ...producer,
-    phase,
+    state: phase,
     number,
     timeoutMs,
     startedAtMs: isUnfinished(state) ? state.startedAtMs : undefined,

@@ -168,7 +168,7 @@ class ShareExchange {
         partitions,
         maxRecords: request.maxRecords,
         maxBytes: Math.max(1, request.maxBytes),
-        waitMs: waitMs(request),
+        maxWaitMs: waitMs(request),
         wholeBatches: request.shareAcquireMode === batchOptimized,
         ...this.#worker,
       });

@@ -26,7 +26,7 @@ export interface ReceiveRequest {
   /** Exceeded only by the first batch. 0 means 1 MiB. */
   readonly maxBytes: number;
   /** How long to wait for the first record. */
-  readonly waitMs: number;
+  readonly maxWaitMs: number;
   /** Asks for no suspect. A broker gives a worker one suspect at a time. To keep to that across brokers,
    * set this for all of them but one, and move on to the next only while holding no suspect. */
   readonly skipSuspects?: boolean | undefined;
@@ -39,7 +39,7 @@ export const ReceiveRequest = {
     for (const item of message.partitions) ReceivePartition.write(item, writer.uint32(26).fork()).ldelim();
     if (message.maxRecords !== 0) writer.uint32(32).uint32(message.maxRecords);
     if (message.maxBytes !== 0) writer.uint32(40).uint32(message.maxBytes);
-    if (message.waitMs !== 0) writer.uint32(48).uint32(message.waitMs);
+    if (message.maxWaitMs !== 0) writer.uint32(48).uint32(message.maxWaitMs);
     if (message.skipSuspects !== undefined) writer.uint32(56).bool(message.skipSuspects);
     return writer;
   },
@@ -52,7 +52,7 @@ export const ReceiveRequest = {
     const partitions_: ReceivePartition[] = [];
     let maxRecords_: number = 0;
     let maxBytes_: number = 0;
-    let waitMs_: number = 0;
+    let maxWaitMs_: number = 0;
     let skipSuspects_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -62,13 +62,13 @@ export const ReceiveRequest = {
         case 26: checkListLimit(partitions_.length, 'partitions', 10000); partitions_.push(ReceivePartition.read(reader, beginNested(reader))); break;
         case 32: maxRecords_ = reader.uint32(); break;
         case 40: maxBytes_ = reader.uint32(); break;
-        case 48: waitMs_ = reader.uint32(); break;
+        case 48: maxWaitMs_ = reader.uint32(); break;
         case 56: skipSuspects_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { queue: queue_, memberId: memberId_, partitions: partitions_, maxRecords: maxRecords_, maxBytes: maxBytes_, waitMs: waitMs_, skipSuspects: skipSuspects_ };
+    return { queue: queue_, memberId: memberId_, partitions: partitions_, maxRecords: maxRecords_, maxBytes: maxBytes_, maxWaitMs: maxWaitMs_, skipSuspects: skipSuspects_ };
   },
   decode(bytes: Uint8Array): ReceiveRequest {
     return decodeMessage('ReceiveRequest', bytes, (reader) => ReceiveRequest.read(reader, reader.len));

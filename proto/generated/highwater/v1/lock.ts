@@ -72,7 +72,7 @@ export interface AcquireLockRequest {
   /** Identifies the client in listings. */
   readonly clientId: string;
   /** How long to wait for the lock before responding. Use about a third of the TTL. */
-  readonly waitMs: number;
+  readonly maxWaitMs: number;
   /** Takes the lock only if it is free, and never joins the queue. */
   readonly onlyIfFree: boolean;
 }
@@ -84,7 +84,7 @@ export const AcquireLockRequest = {
     if (message.ttlMs !== 0) writer.uint32(24).uint32(message.ttlMs);
     if (message.value.length > 0) writer.uint32(34).string(message.value);
     if (message.clientId.length > 0) writer.uint32(42).string(message.clientId);
-    if (message.waitMs !== 0) writer.uint32(48).uint32(message.waitMs);
+    if (message.maxWaitMs !== 0) writer.uint32(48).uint32(message.maxWaitMs);
     if (message.onlyIfFree) writer.uint32(56).bool(message.onlyIfFree);
     return writer;
   },
@@ -97,7 +97,7 @@ export const AcquireLockRequest = {
     let ttlMs_: number = 0;
     let value_: string = '';
     let clientId_: string = '';
-    let waitMs_: number = 0;
+    let maxWaitMs_: number = 0;
     let onlyIfFree_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -107,13 +107,13 @@ export const AcquireLockRequest = {
         case 24: ttlMs_ = reader.uint32(); break;
         case 34: value_ = countValue(reader.string()); break;
         case 42: clientId_ = countValue(reader.string()); break;
-        case 48: waitMs_ = reader.uint32(); break;
+        case 48: maxWaitMs_ = reader.uint32(); break;
         case 56: onlyIfFree_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, claimId: claimId_, ttlMs: ttlMs_, value: value_, clientId: clientId_, waitMs: waitMs_, onlyIfFree: onlyIfFree_ };
+    return { name: name_, claimId: claimId_, ttlMs: ttlMs_, value: value_, clientId: clientId_, maxWaitMs: maxWaitMs_, onlyIfFree: onlyIfFree_ };
   },
   decode(bytes: Uint8Array): AcquireLockRequest {
     return decodeMessage('AcquireLockRequest', bytes, (reader) => AcquireLockRequest.read(reader, reader.len));
@@ -453,14 +453,14 @@ export interface WatchLockRequest {
   /** The token of the last holder seen, or 0 for none. */
   readonly knownToken: bigint;
   /** How long to wait for a change before responding anyway. */
-  readonly waitMs: number;
+  readonly maxWaitMs: number;
 }
 
 export const WatchLockRequest = {
   write(message: WatchLockRequest, writer: Writer): Writer {
     if (message.name.length > 0) writer.uint32(10).string(message.name);
     if (message.knownToken !== 0n) writeBigint(writer.uint32(16), message.knownToken);
-    if (message.waitMs !== 0) writer.uint32(24).uint32(message.waitMs);
+    if (message.maxWaitMs !== 0) writer.uint32(24).uint32(message.maxWaitMs);
     return writer;
   },
   encode(message: WatchLockRequest): readonly Uint8Array[] {
@@ -469,18 +469,18 @@ export const WatchLockRequest = {
   read(reader: Reader, end: number): WatchLockRequest {
     let name_: string = '';
     let knownToken_: bigint = 0n;
-    let waitMs_: number = 0;
+    let maxWaitMs_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: name_ = countValue(reader.string()); break;
         case 16: knownToken_ = readBigint(reader); break;
-        case 24: waitMs_ = reader.uint32(); break;
+        case 24: maxWaitMs_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, knownToken: knownToken_, waitMs: waitMs_ };
+    return { name: name_, knownToken: knownToken_, maxWaitMs: maxWaitMs_ };
   },
   decode(bytes: Uint8Array): WatchLockRequest {
     return decodeMessage('WatchLockRequest', bytes, (reader) => WatchLockRequest.read(reader, reader.len));

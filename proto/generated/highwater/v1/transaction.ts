@@ -7,14 +7,14 @@ import { TransactionRef } from '../../highwater/v1/common.ts';
 import { FindCoordinatorResponse } from '../../highwater/v1/group.ts';
 
 
-export type TransactionPhase = 'unspecified' | 'empty' | 'open' | 'committing' | 'aborting' | 'committed' | 'aborted';
+export type TransactionState = 'unspecified' | 'empty' | 'open' | 'committing' | 'aborting' | 'committed' | 'aborted';
 
-const transactionPhaseTexts: readonly (TransactionPhase | undefined)[] = ['unspecified', 'empty', 'open', 'committing', 'aborting', 'committed', 'aborted'];
-const transactionPhaseNumbers: Readonly<Record<TransactionPhase, number>> = { 'unspecified': 0, 'empty': 1, 'open': 2, 'committing': 3, 'aborting': 4, 'committed': 5, 'aborted': 6 };
-export const TransactionPhase = {
-  toWire: (text: TransactionPhase): number => transactionPhaseNumbers[text],
+const transactionStateTexts: readonly (TransactionState | undefined)[] = ['unspecified', 'empty', 'open', 'committing', 'aborting', 'committed', 'aborted'];
+const transactionStateNumbers: Readonly<Record<TransactionState, number>> = { 'unspecified': 0, 'empty': 1, 'open': 2, 'committing': 3, 'aborting': 4, 'committed': 5, 'aborted': 6 };
+export const TransactionState = {
+  toWire: (text: TransactionState): number => transactionStateNumbers[text],
   /** An unknown value from a newer version reads as unspecified. */
-  fromWire: (id: number): TransactionPhase => transactionPhaseTexts[id] ?? 'unspecified',
+  fromWire: (id: number): TransactionState => transactionStateTexts[id] ?? 'unspecified',
 };
 
 export interface TransactionName {
@@ -231,7 +231,7 @@ export const ListTransactionsResponse = {
 
 export interface TransactionDescription {
   readonly transactionalId: string;
-  readonly phase: TransactionPhase;
+  readonly state: TransactionState;
   readonly producerId: ProducerId;
   readonly producerEpoch: ProducerEpoch;
   /** Counts the transactions of this ID. */
@@ -247,7 +247,7 @@ export interface TransactionDescription {
 export const TransactionDescription = {
   write(message: TransactionDescription, writer: Writer): Writer {
     if (message.transactionalId.length > 0) writer.uint32(10).string(message.transactionalId);
-    if (message.phase !== 'unspecified') writer.uint32(16).int32(TransactionPhase.toWire(message.phase));
+    if (message.state !== 'unspecified') writer.uint32(16).int32(TransactionState.toWire(message.state));
     if (message.producerId !== 0) writeVarint64(writer.uint32(24), 'uint64', message.producerId);
     if (message.producerEpoch !== 0) writer.uint32(32).uint32(message.producerEpoch);
     if (message.number !== 0) writeVarint64(writer.uint32(40), 'uint64', message.number);
@@ -262,7 +262,7 @@ export const TransactionDescription = {
   },
   read(reader: Reader, end: number): TransactionDescription {
     let transactionalId_: string = '';
-    let phase_: TransactionPhase = 'unspecified';
+    let state_: TransactionState = 'unspecified';
     let producerId_: ProducerId = 0 as ProducerId;
     let producerEpoch_: ProducerEpoch = 0 as ProducerEpoch;
     let number_: number = 0;
@@ -274,7 +274,7 @@ export const TransactionDescription = {
       const tag = reader.tag();
       switch (tag) {
         case 10: transactionalId_ = countValue(reader.string()); break;
-        case 16: phase_ = TransactionPhase.fromWire(reader.int32()); break;
+        case 16: state_ = TransactionState.fromWire(reader.int32()); break;
         case 24: producerId_ = applyBrand(makeProducerId, readVarint64(reader, 'uint64', 'producer_id'), 'producer_id'); break;
         case 32: producerEpoch_ = applyBrand(makeProducerEpoch, reader.uint32(), 'producer_epoch'); break;
         case 40: number_ = readVarint64(reader, 'uint64', 'number'); break;
@@ -286,7 +286,7 @@ export const TransactionDescription = {
       }
     }
     checkEnd(reader, end);
-    return { transactionalId: transactionalId_, phase: phase_, producerId: producerId_, producerEpoch: producerEpoch_, number: number_, timeoutMs: timeoutMs_, startedAtMs: startedAtMs_, partitions: partitions_, groups: groups_ };
+    return { transactionalId: transactionalId_, state: state_, producerId: producerId_, producerEpoch: producerEpoch_, number: number_, timeoutMs: timeoutMs_, startedAtMs: startedAtMs_, partitions: partitions_, groups: groups_ };
   },
   decode(bytes: Uint8Array): TransactionDescription {
     return decodeMessage('TransactionDescription', bytes, (reader) => TransactionDescription.read(reader, reader.len));

@@ -119,7 +119,7 @@ describe('receive', () => {
       );
       await world.sleep(200);
       worker.findLeader();
-      expect(valuesOf(await worker.receive({ waitMs: 5_000 }))).toEqual(['soon']);
+      expect(valuesOf(await worker.receive({ maxWaitMs: 5_000 }))).toEqual(['soon']);
       expect(Math.floor((world.time.clock.wall() - dueMs) / 100)).toBe(0);
     }),
   );
@@ -133,7 +133,7 @@ describe('receive', () => {
       for (const { id } of cluster.nodes)
         if (id !== deposed) world.network.cutBoth(deposed, nodeId(id));
       await world.sleep(4_000);
-      expect(valuesOf(await newWorker('b').receive({ waitMs: 5_000 }))).toEqual(['a', 'b']);
+      expect(valuesOf(await newWorker('b').receive({ maxWaitMs: 5_000 }))).toEqual(['a', 'b']);
       await Promise.all([
         expect(worker.receive()).rejects.toThrow(),
         expect(worker.acknowledge(all(held, 'accept'))).rejects.toThrow(),
@@ -146,7 +146,7 @@ describe('receive', () => {
     scenario(1, {}, async ({ world, send, worker, newWorker }) => {
       await send('a');
       await worker.receive();
-      const waiting = [worker, newWorker('b')].map((each) => each.receive({ waitMs: 5_000 }));
+      const waiting = [worker, newWorker('b')].map((each) => each.receive({ maxWaitMs: 5_000 }));
       await world.sleep(100);
       await worker.leave();
       expect(await Promise.all(waiting)).toMatchObject([[], [{ value: 'a', attempt: 2 }]]);
@@ -167,7 +167,7 @@ describe('receive', () => {
       await world.sleep(3_000);
       await client.admin.electLeader({ topic, partition: 0 }, { unclean: true });
       await client.producer().send({ topic, value: 'new' });
-      expect(await newWorker('b').receive({ waitMs: 5_000 })).toMatchObject([
+      expect(await newWorker('b').receive({ maxWaitMs: 5_000 })).toMatchObject([
         { offset: 0, value: 'new' },
       ]);
     }),
@@ -251,7 +251,7 @@ describe('acknowledge', () => {
         worker.acceptIn(transaction, first, () => Promise.reject(new Error('undone'))),
       );
       await expect(aborting).rejects.toThrow('undone');
-      const second = await worker.receive({ waitMs: 5_000 });
+      const second = await worker.receive({ maxWaitMs: 5_000 });
       expect(second).toMatchObject([{ attempt: 2 }]);
       const leader = worker.nodeId === 2 ? 3 : 2;
       await producer.transaction((transaction) =>
@@ -260,7 +260,7 @@ describe('acknowledge', () => {
         ),
       );
       worker.findLeader();
-      expect(await worker.receive({ waitMs: 1_000 })).toEqual([]);
+      expect(await worker.receive({ maxWaitMs: 1_000 })).toEqual([]);
       expect(await worker.acknowledge(all(second, 'accept'))).toMatchObject([
         { code: 'RECORD_FINISHED' },
       ]);

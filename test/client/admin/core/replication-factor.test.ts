@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { planReplicationFactor } from '../../../../client/admin/core/replication-factor.ts';
 
 const brokers = ['a', 'a', 'b'].map((rack, index) => ({
-  node: index + 1,
+  nodeId: index + 1,
   rack,
   isServing: true,
   replicas: index,

@@ -21,7 +21,7 @@ interface LayoutSpec {
 function buildCluster({ racks, topics, inactive = [], pinned = [] }: LayoutSpec): DescribedCluster {
   return {
     brokers: racks.map((rack, i) => ({
-      node: nodeId(i + 1),
+      nodeId: nodeId(i + 1),
       rack,
       isServing: !inactive.includes(i + 1),
     })),
@@ -49,12 +49,12 @@ function applyMoves(cluster: DescribedCluster, moves: readonly PlannedMove[]): D
 function imbalance({ brokers }: DescribedCluster, nodes: readonly (NodeId | undefined)[]): number {
   const counts = brokers
     .filter(({ isServing }) => isServing)
-    .map(({ node }) => nodes.filter((item) => item === node).length);
+    .map(({ nodeId: node }) => nodes.filter((item) => item === node).length);
   return counts.length === 0 ? 0 : Math.max(...counts) - Math.min(...counts);
 }
 
 function rackCount({ brokers }: DescribedCluster, replicas: readonly NodeId[]): number {
-  return new Set(replicas.map((node) => brokers.find((item) => item.node === node)?.rack)).size;
+  return new Set(replicas.map((node) => brokers.find((item) => item.nodeId === node)?.rack)).size;
 }
 
 /** Arbitrary layouts. The replication factor varies by topic unless `fixedFactor` is given. */
@@ -262,10 +262,10 @@ describe('replica order in a balancing plan', () => {
         expect(copied).toHaveLength(copies);
         const partitions = applyMoves(cluster, moves).topics.flat();
         for (const lost of cluster.brokers) {
-          const led = partitions.filter(({ replicas }) => replicas[0] === lost.node);
+          const led = partitions.filter(({ replicas }) => replicas[0] === lost.nodeId);
           const counts = cluster.brokers
             .filter((item) => (racks === 1 ? item !== lost : item.rack !== lost.rack))
-            .map(({ node }) => led.filter(({ replicas }) => replicas[1] === node).length);
+            .map(({ nodeId: node }) => led.filter(({ replicas }) => replicas[1] === node).length);
           expect(Math.max(...counts)).toBeLessThan((2 * leadersPerBroker) / counts.length);
         }
       }

@@ -12,7 +12,7 @@ describe('highwater cluster drain', () => {
     cluster.createTopic('orders', 4);
     expect(await runSimulated(cluster, clusterDrainCommand, '1 --json')).toEqual({
       code: 0,
-      out: '{"node":1,"leadersLeft":0}\n',
+      out: '{"nodeId":1,"leadersLeft":0}\n',
       err: 'node 1 still leads 2 partitions\n',
     });
   });
@@ -23,7 +23,7 @@ describe('highwater cluster drain', () => {
     cluster.fence(2);
     const { code, out, err } = await runSimulated(cluster, clusterDrainCommand, '1 --json');
     expect(code).toBe(1);
-    expect(out).toBe('{"node":1,"leadersLeft":2}\n');
+    expect(out).toBe('{"nodeId":1,"leadersLeft":2}\n');
     expect(err).toContain('orders/0: replicas on 1, 2; ISR 1\n  orders/2:');
     expect(err).not.toContain('orders/1');
   });

@@ -22,7 +22,7 @@ describe('highwater cluster remove', () => {
   it('returns once the node has no replicas', async () => {
     expect(await remove('2 --json')).toEqual({
       code: 0,
-      out: '{"node":2,"replicasLeft":0}\n',
+      out: '{"nodeId":2,"replicasLeft":0}\n',
       err: 'node 2 still holds 2 replicas\n',
     });
   });
@@ -31,7 +31,7 @@ describe('highwater cluster remove', () => {
     cluster.fence(3);
     const { code, out, err } = await remove('2 --json');
     expect(code).toBe(1);
-    expect(out).toBe('{"node":2,"replicasLeft":2}\n');
+    expect(out).toBe('{"nodeId":2,"replicasLeft":2}\n');
     expect(err).toContain(
       '  orders/0: replicas on 1, 2; is waiting for fenced node 3\n  orders/1: ',
     );
@@ -54,7 +54,7 @@ describe('highwater cluster remove', () => {
     cluster.clientClock.after(5_000, () => cluster.undoDrain(2));
     const { code, out, err } = await remove('2 --json');
     expect(code).toBe(1);
-    expect(out).toBe('{"node":2,"replicasLeft":2}\n');
+    expect(out).toBe('{"nodeId":2,"replicasLeft":2}\n');
     expect(err).toContain('The removal was cancelled by another client. Node 2 keeps');
     expect(cluster.leaving.size).toBe(0);
   });

@@ -26,7 +26,7 @@ describe('highwater cluster spread', () => {
     const { code, out, err } = await spread('--json');
     expect(code).toBe(0);
     expect(out.trim().split('\n')).toEqual(
-      [1, 2, 3].map((node) => `{"node":${node},"isServing":true,"replicas":4,"preferred":2}`),
+      [1, 2, 3].map((node) => `{"nodeId":${node},"isServing":true,"replicas":4,"preferred":2}`),
     );
     expect(err).toMatch(/^orders\/0: 1,2 → .*\n/);
     const before = assignments();

@@ -19,7 +19,7 @@ describe('highwater cluster', () => {
     const removed = await runJson(cluster.brokers, clusterRemoveCommand, '2');
     expect(removed.err).toContain('still holds 1 replica');
     expect(removed).toMatchObject({ code: 0 });
-    expect(JSON.parse(removed.out)).toEqual({ node: 2, replicasLeft: 0 });
+    expect(JSON.parse(removed.out)).toEqual({ nodeId: 2, replicasLeft: 0 });
     const unknown = await runJson(cluster.brokers, clusterRemoveCommand, '2');
     expect(unknown).toMatchObject({ code: 1, out: '' });
     expect(unknown.err).toContain('UNKNOWN_BROKER');
@@ -43,8 +43,8 @@ describe('highwater cluster', () => {
       const voters = out
         .trim()
         .split('\n')
-        .map((line) => JSON.parse(line) as { node: number; isActive: boolean });
-      return voters.filter(({ isActive }) => isActive).map(({ node }) => node);
+        .map((line) => JSON.parse(line) as { nodeId: number; isActive: boolean });
+      return voters.filter(({ isActive }) => isActive).map(({ nodeId }) => nodeId);
     };
     const [before] = await active();
     const next = before === 3 ? 1 : 3;

@@ -70,7 +70,7 @@ export class SimGroup {
     const runtime = this.#cluster.clientRuntime(`audit ${name}`);
     const client = await openClient(runtime, { brokers: this.#cluster.addresses });
     const { partitions } = await client.groups.describe(name);
-    for (const { topic, partition, committed } of partitions)
+    for (const { topic, partition, committedOffset: committed } of partitions)
       this.#progress.checkFinalOffset(`${topic}/${partition}`, Number(committed ?? 0n));
     await client.close();
   }

@@ -59,10 +59,10 @@ export class RawWorker {
       partitions: [this.#partition],
       maxRecords: 0,
       maxBytes: 0,
-      waitMs: 0,
+      maxWaitMs: 0,
       ...limits,
     };
-    const response = await this.#call(deliveryService.receive, request, request.waitMs);
+    const response = await this.#call(deliveryService.receive, request, request.maxWaitMs);
     const { acquired = [] } = orThrow(response.partitions[0]) ?? {};
     const bytes = Buffer.concat(response.batches);
     this.receivedBytes += bytes.length;
@@ -116,14 +116,14 @@ export class RawWorker {
   #call<Request, Response>(
     method: UnaryMethod<Request, Response>,
     request: NoInfer<Request>,
-    waitMs = 0,
+    maxWaitMs = 0,
   ): Promise<Response> {
     const channel =
       this.#channels.get(this.nodeId) ??
       this.#connector.connect(`host-${this.nodeId}:9092`, 'queue');
     this.#channels.set(this.nodeId, channel);
     return channel
-      .unary(method, request, { timeoutMs: waitMs + 1_500 })
+      .unary(method, request, { timeoutMs: maxWaitMs + 1_500 })
       .catch((caught: unknown) => {
         // A host that has lost power never closes its connections.
         if (

@@ -221,7 +221,7 @@ export class SimQueues {
     const node = this.#cluster.node(worker.nodeId);
     const [askedAtMs, before] = [world.time.now(), this.#shareLeaderOn(node)];
     const jobs = await worker.receive({
-      waitMs: 1_000,
+      maxWaitMs: 1_000,
       maxRecords: this.#phase === 'running' ? choose(this.#random, [2, 10, 40]) : 0,
     });
     const leader = before === this.#shareLeaderOn(node) ? before : undefined;
