@@ -5,7 +5,7 @@ import { type Bounds, explore } from './explore.ts';
 
 /**
  * The two-replica search is complete. The three-replica one stops at a state limit, which
- * `STATES=1000000` raises. Larger searches are in test/integration.
+ * `STATES=1000000` raises. Larger searches are in test/soak.
  */
 const pair: Bounds = {
   options: { replicas: 2, minInsyncReplicas: 2, semiSyncReplicas: 2 },

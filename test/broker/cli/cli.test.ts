@@ -61,7 +61,7 @@ describe('checkNodeVersion', () => {
 });
 
 describe('signal handling', () => {
-  it('a server without TLS keeps running after SIGHUP', async () => {
+  it('a server without TLS keeps running after SIGHUP', { tags: 'slow' }, async () => {
     const cluster = await ProcessCluster.start({ nodes: 1 });
     try {
       const node = cluster.node(1);
@@ -105,7 +105,7 @@ describe('signal handling', () => {
     },
   );
 
-  it('highwater dev stops cleanly on SIGHUP', async () => {
+  it('highwater dev stops cleanly on SIGHUP', { tags: 'slow' }, async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-hang-up-'));
     const dev = spawn(process.execPath, [builtCommand, 'dev', '--nodes', '1', '--data', data], {
       stdio: ['ignore', 'pipe', 'ignore'],
