@@ -171,7 +171,7 @@ function reloadingTls(tlsOption: ClientTls | (() => ClientTls), log: ClientLog):
   };
 }
 
-/** Rejects unknown names: Node's `ca` and `cert` would otherwise be ignored silently. */
+/** Validates and copies TLS settings. Node's other options, such as `pfx`, are rejected, not ignored. */
 function validateTls(tls: ClientTls): ClientTls {
   const { ca, cert, key, servername } = validateOptions(tls, 'tls');
   rejectUnknownOptions(tls, tlsOptionNames, 'tls');

@@ -2,23 +2,45 @@
  * Refuses a bucket that another version wrote. The format is read from the objects themselves, because
  * losing a separate version object would make a good backup unusable.
  */
+import { MetadataCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { unsupportedFormat } from '../storage/unsupported-format.ts';
-import { bucketFormat } from '../tiering/bucket-format.ts';
+import { bucketFormat, decodeManifest } from '../tiering/bucket-format.ts';
 import { listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
-import { ClusterBackup } from './cluster-backup.ts';
+import { ClusterBackup, decodeCopy } from './cluster-backup.ts';
 
-/** Throws UNSUPPORTED_VERSION if the bucket is in another format. Corruption is left to its readers. */
+/**
+ * Throws UNSUPPORTED_VERSION if the bucket is in another format. Corruption is left to its readers. So
+ * is an unreadable object, such as a lost cluster's archived backup, if another shows the format.
+ */
 export async function checkBucketFormat(store: ObjectStore): Promise<void> {
+  const readErrors: unknown[] = [];
+  let isConfirmed = false;
   for await (const key of sampleKeys(store)) {
-    const header = await store.get(key, { range: { start: 0, end: 4 } });
-    const digit = /^HW[BM](\d)$/.exec(String.fromCharCode(...(header?.bytes ?? [])))?.[1];
-    if (digit === undefined || Number(digit) === bucketFormat) continue;
-    throw unsupportedFormat(
-      { path: `${store.url}/${key}`, format: Number(digit), supported: bucketFormat },
-      'use another bucket or prefix',
+    const format = await readFormat(store, key).catch(
+      (error: unknown) => void readErrors.push(error),
     );
+    if (format === bucketFormat) isConfirmed = true;
+    else if (format !== undefined)
+      throw unsupportedFormat(
+        { path: `${store.url}/${key}`, format, supported: bucketFormat },
+        'use another bucket or prefix',
+      );
   }
+  if (!isConfirmed && readErrors.length > 0) throw readErrors[0];
+}
+
+/** Returns the format in which an object was written, or undefined if it is missing or has no magic. */
+async function readFormat(store: ObjectStore, key: string): Promise<number | undefined> {
+  const header = await store.get(key, { range: { start: 0, end: 4 } });
+  const digit = /^HW[BM](\d)$/.exec(String.fromCharCode(...(header?.bytes ?? [])))?.[1];
+  if (digit === undefined) return undefined;
+  if (Number(digit) === bucketFormat) return bucketFormat;
+  // If the checksum matches with our own digit, the stored digit is merely corrupt.
+  const repaired = Buffer.from((await store.get(key))?.bytes ?? []);
+  repaired[3] = String(bucketFormat).charCodeAt(0);
+  const decoded = decodeManifest(repaired) ?? decodeCopy(MetadataCopy, repaired);
+  return decoded === undefined ? Number(digit) : bucketFormat;
 }
 
 /** Yields the metadata of each backup, and one manifest, which may be uploaded before the first backup. */

@@ -160,7 +160,7 @@ export class StoredLog {
 export function encodeCopy<Copy>(codec: Codec<Copy>, copy: Copy): Buffer[] {
   const body = Buffer.concat(codec.encode(copy));
   const header = Buffer.alloc(headerBytes, magic);
-  header.writeUInt32BE(crc32c(body), magic.length);
+  header.writeUInt32BE(checksum(body), magic.length);
   return [header, body];
 }
 
@@ -169,7 +169,12 @@ export function decodeCopy<Copy>(codec: Codec<Copy>, bytes: Buffer): Copy | unde
   if (bytes.length < headerBytes || bytes.toString('latin1', 0, magic.length) !== magic)
     return undefined;
   const body = bytes.subarray(headerBytes);
-  return bytes.readUInt32BE(magic.length) === crc32c(body) ? codec.decode(body) : undefined;
+  return bytes.readUInt32BE(magic.length) === checksum(body) ? codec.decode(body) : undefined;
+}
+
+/** A copy's CRC-32C. It covers the magic, so that a corrupt digit differs from another format. */
+function checksum(body: Buffer): number {
+  return crc32c(body, crc32c(Buffer.from(magic)));
 }
 
 function damaged({ url }: ObjectStore, key: string, state: string): HighwaterError {

@@ -1,12 +1,15 @@
-import { mkdir, readdir, writeFile } from 'node:fs/promises';
+import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { withFormatCheck } from '../../../broker/backup/bucket-check.ts';
+import { encodeCopy } from '../../../broker/backup/cluster-backup.ts';
 import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
 import { DataDirectory, directoryFormat } from '../../../broker/storage/data-directory.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
-import { bucketFormat } from '../../../broker/tiering/bucket-format.ts';
+import { bucketFormat, encodeManifest } from '../../../broker/tiering/bucket-format.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
+import { MetadataCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
+import { Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../support/backup-commands.ts';
@@ -89,5 +92,36 @@ describe.each([
         await expect(store.put('new', [])).rejects.toMatchObject(refusal);
         await expect(store.remove(key)).rejects.toMatchObject(refusal);
       }));
+  });
+});
+
+describe('a damaged bucket in the current format', () => {
+  const empty = Buffer.alloc(0);
+  const backup = Buffer.concat(encodeCopy(MetadataCopy, MetadataCopy.decode(empty)));
+
+  async function openBucket() {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    return { root, store: new DirectoryStore(`file://${root}`, root) };
+  }
+
+  it.each([
+    [`backups/${id}/metadata`, backup],
+    [`manifests/${id}/0`, encodeManifest(Manifest.decode(empty))],
+  ])('is accepted if a bit has flipped in the format of %s', async (key, intact) => {
+    const { store } = await openBucket();
+    await store.put(key, [intact.map((byte, at) => (at === 3 ? byte ^ 1 : byte))]);
+    await expect(withFormatCheck(store).put('new', [])).resolves.toBeDefined();
+  });
+
+  it('is accepted despite an unreadable backup, once another shows the format', async () => {
+    const { root, store } = await openBucket();
+    await mkdir(join(root, 'backups/lost'), { recursive: true });
+    // Not even root can read a link to itself.
+    await symlink('metadata', join(root, 'backups/lost/metadata'));
+    const checked = withFormatCheck(store);
+    await expect(checked.put('new', [])).rejects.toThrow('backups/lost/metadata');
+    await store.put('backups/restored/metadata', [backup]);
+    await expect(checked.put('new', [])).resolves.toBeDefined();
   });
 });

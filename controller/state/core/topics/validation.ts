@@ -160,8 +160,8 @@ export function validateAssignment(
 }
 
 /**
- * Rejects settings that are unknown, out of range, contradictory, too new for the cluster, or above
- * the replication factor (rule B3.19).
+ * Rejects settings that are unknown, out of range, contradictory, or above the replication factor
+ * (rule B3.19).
  */
 export function validateConfig(
   config: ReadonlyMap<string, string>,
