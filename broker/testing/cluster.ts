@@ -112,7 +112,7 @@ export class Cluster implements AsyncDisposable {
   }
 
   /** A port reserved for the cluster-wide web console of `highwater dev`. */
-  get frontPort(): number {
+  get consolePort(): number {
     return this.#layout.consolePort;
   }
 

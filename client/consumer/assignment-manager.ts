@@ -4,7 +4,7 @@
  * newly assigned partition starts at its committed offset.
  *
  * Invariant: a partition is never reported as released while one of its records is being handled,
- * unless `releaseTimeoutMs` has passed.
+ * unless `rebalanceTimeoutMs` has passed.
  */
 import type { Assignment, TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -205,7 +205,7 @@ export class AssignmentManager {
     }
     this.#options.onDeliveriesCancelled();
     // Share one timeout, because adding an abort listener takes linear time.
-    const timeout = sleep(context.runtime.clock, settings.releaseTimeoutMs, signal).catch(
+    const timeout = sleep(context.runtime.clock, settings.rebalanceTimeoutMs, signal).catch(
       () => undefined,
     );
     await Promise.all(

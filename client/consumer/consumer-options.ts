@@ -109,7 +109,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * failed `run` waits for its other handlers.
    * @defaultValue 60000
    */
-  readonly releaseTimeoutMs?: number;
+  readonly rebalanceTimeoutMs?: number;
   /**
    * How long `close` waits for handlers, final commits and, after a failover, the new coordinator.
    * @defaultValue 5000
@@ -193,7 +193,7 @@ export function consumerSettings(options: ConsumerOptions<string | Topic>): Cons
     rack: options.rack === '' ? undefined : options.rack,
     maxPrefetchBytes: positive(options.maxPrefetchBytes, 8 * 1024 * 1024, 'maxPrefetchBytes'),
     slowHandlerMs: positive(options.slowHandlerMs, 30_000, 'slowHandlerMs'),
-    releaseTimeoutMs: positive(options.releaseTimeoutMs, 60_000, 'releaseTimeoutMs'),
+    rebalanceTimeoutMs: positive(options.rebalanceTimeoutMs, 60_000, 'rebalanceTimeoutMs'),
     closeTimeoutMs: positive(options.closeTimeoutMs, 5_000, 'closeTimeoutMs'),
     onEvent: options.onEvent ?? (() => undefined),
     signal: options.signal,

@@ -108,7 +108,7 @@ export function runHandlers(
   const concurrency = validateCount(options.concurrency?.byKey ?? 1, 1, 'concurrency.byKey');
   const retrying = new RetryingHandler(context, pipeline, handler, options);
   const { clock } = context.runtime;
-  const { releaseTimeoutMs } = pipeline.settings;
+  const { rebalanceTimeoutMs } = pipeline.settings;
   const handlesFailures = options.deadLetter !== undefined || options.retry !== undefined;
   let failed: { readonly error: unknown } | undefined;
   const lanes = new HandlerLanes({
@@ -144,7 +144,7 @@ export function runHandlers(
       // Stop waiting for handlers once the consumer is closed, or when they delay reporting a
       // failure.
       const timeouts =
-        failed === undefined ? [] : [sleep(clock, releaseTimeoutMs, pipeline.signal)];
+        failed === undefined ? [] : [sleep(clock, rebalanceTimeoutMs, pipeline.signal)];
       await untilAborted(Promise.race([lanes.stop(), ...timeouts]), pipeline.signal);
       await pipeline.commitInBackground();
       await retrying.close();

@@ -62,7 +62,7 @@ async function runInProcess(context: CommandContext): Promise<number> {
   if (cluster === undefined) return exitCodes.ok;
   const proxy = await startConsoleProxy(
     new InProcessControl(cluster),
-    cluster.frontPort,
+    cluster.consolePort,
     cluster.brokers,
   ).catch((caught: unknown) => {
     const data = context.option('data');

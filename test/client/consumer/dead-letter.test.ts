@@ -127,7 +127,7 @@ describe('dead-lettering', () => {
       group: 'billing',
       topics: ['orders'],
       from: 'earliest',
-      releaseTimeoutMs: 1_000,
+      rebalanceTimeoutMs: 1_000,
       onEvent: ({ kind }) => events.push(kind),
     });
     const ends: (() => void)[] = [];
@@ -160,7 +160,7 @@ describe('dead-lettering', () => {
       group: 'billing',
       topics: ['orders'],
       from: 'earliest',
-      releaseTimeoutMs: 1_000,
+      rebalanceTimeoutMs: 1_000,
     });
     const failing = (): Promise<void> => {
       attempts++;

@@ -139,7 +139,7 @@ describe('Consumer.run', () => {
     expect(cluster.commits).toEqual([]);
   });
 
-  it('rejects after releaseTimeoutMs if one handler fails while another hangs', async () => {
+  it('rejects after rebalanceTimeoutMs if one handler fails while another hangs', async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();
