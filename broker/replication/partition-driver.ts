@@ -45,7 +45,7 @@ import { waitsToLead } from './core/roles.ts';
 import { isDegraded } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';
 import { createPartition, step } from './core/state-machine.ts';
-import { decideRemoteRead, withUploaded } from './core/uploaded-log.ts';
+import { decideRemoteRead, endOfEpochWithUploaded } from './core/uploaded-log.ts';
 import { validateBatches } from './follower/batch-validation.ts';
 import {
   type FollowerLag,
@@ -276,7 +276,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   endOfEpoch(epoch: LeaderEpoch): Position | undefined {
-    return endOfEpoch(withUploaded(this.state, this.log.remote?.uploaded), epoch);
+    return endOfEpochWithUploaded(this.state, this.log.remote?.uploaded, epoch);
   }
 
   hasValidLease(): boolean {

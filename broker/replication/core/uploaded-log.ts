@@ -9,10 +9,16 @@
 
 import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
-import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { type EpochHistory, epochAt, latestEpoch } from '../../storage/core/epoch-history.ts';
 import type { PartitionMetadata } from './metadata.ts';
-import { decideRead, type ReadRequest, type ReadVerdict } from './reading.ts';
+import {
+  decideRead,
+  endOfEpoch,
+  type Position,
+  type ReadRequest,
+  type ReadVerdict,
+} from './reading.ts';
 import type { PartitionState } from './state.ts';
 
 export interface UploadedLog {
@@ -66,11 +72,26 @@ export function decideRemoteRead(
   );
 }
 
-/** A copy of the state whose log includes the uploaded records, for deciding reads. */
-export function withUploaded(
+/**
+ * Like `endOfEpoch`, but also knows the epochs of the uploaded records.
+ *
+ * A new leader's copy of the manifest may end before its log starts. An epoch in between is in
+ * neither history, and naming an earlier one would tell the consumer that its records were lost.
+ */
+export function endOfEpochWithUploaded(
   state: PartitionState,
   uploaded: UploadedLog | undefined,
-): PartitionState {
+  epoch: LeaderEpoch,
+): Position | undefined {
+  const mayBeInGap =
+    uploaded !== undefined &&
+    uploaded.endOffset < state.log.start &&
+    epoch > (latestEpoch(uploaded.epochs) ?? -1);
+  return endOfEpoch(mayBeInGap ? state : withUploaded(state, uploaded), epoch);
+}
+
+/** A copy of the state whose log includes the uploaded records, for deciding reads. */
+function withUploaded(state: PartitionState, uploaded: UploadedLog | undefined): PartitionState {
   const { log } = state;
   if (uploaded === undefined || uploaded.startOffset >= log.start) return state;
   const older = uploaded.epochs.filter(({ startOffset }) => startOffset < log.start);

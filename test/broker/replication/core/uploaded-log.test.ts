@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { continuesUploaded } from '../../../../broker/replication/core/uploaded-log.ts';
+import {
+  continuesUploaded,
+  endOfEpochWithUploaded,
+} from '../../../../broker/replication/core/uploaded-log.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { sampleManifest } from '../../tiering/fixtures.ts';
+import { applyInput, metadata, nodes, replica } from './builders.ts';
 
 describe('continuesUploaded', () => {
   const uploaded = sampleManifest(1, 3);
@@ -16,5 +20,38 @@ describe('continuesUploaded', () => {
     expect(continuesUploaded({ start: offset(start), end: offset(end), history }, uploaded)).toBe(
       continues,
     );
+  });
+});
+
+describe('endOfEpochWithUploaded', () => {
+  /** Asks a leader whose local log starts at offset 6, in epoch 4. Each uploaded epoch has two records. */
+  function endOf(epoch: number, uploadedEpochs: number[]) {
+    const state = replica(8);
+    const alone = metadata(
+      { leaderEpoch: leaderEpoch(5), isr: nodes(1) },
+      { minInsyncReplicas: 1 },
+    );
+    applyInput(state, { kind: 'metadata', metadata: alone });
+    applyInput(state, { kind: 'verified-epoch-persisted', epoch: alone.leaderEpoch });
+    const history = [{ epoch: leaderEpoch(4), startOffset: offset(6) }];
+    const log = { ...state.log, start: offset(6), history };
+    return endOfEpochWithUploaded(
+      { ...state, log },
+      sampleManifest(...uploadedEpochs),
+      leaderEpoch(epoch),
+    );
+  }
+
+  it('finds the end of an epoch whose records are only in the bucket', () => {
+    expect(endOf(2, [1, 2, 3])).toEqual({ epoch: 2, offset: 4 });
+  });
+
+  it('names the previous epoch if the manifest proves that an epoch has no records', () => {
+    expect(endOf(2, [1, 3])).toEqual({ epoch: 1, offset: 2 });
+    expect(endOf(2, [1, 1, 1])).toEqual({ epoch: 1, offset: 6 });
+  });
+
+  it('does not report an epoch as lost because the manifest is out of date', () => {
+    expect(endOf(2, [1])).toEqual({ epoch: 2, offset: 6 });
   });
 });
