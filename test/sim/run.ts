@@ -128,7 +128,7 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
 /** Fails the command if no seed reached some coverage goal. */
 function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Variant[]): void {
   const defaults = values.of === 'quorum' ? quorumGoals : clusterGoals;
-  const goals = selected.length === 0 ? defaults : selected.flatMap(variantGoals);
+  const goals = selected.length === 0 ? defaults : variantGoals(selected);
   const missing = goals.filter((goal) => !reached.has(goal));
   if (missing.length === 0) return;
   console.log(`NEVER REACHED ${missing.join(', ')}`);

@@ -94,7 +94,9 @@ export class SimTiering {
   /** Waits until the bucket holds exactly the committed records of the existing topics. */
   async settle(): Promise<void> {
     const { time } = this.#cluster.world;
-    const deadlineMs = time.now() + settleMs;
+    // One clock starts a deleted topic's grace period, and a second must agree that it has ended.
+    const walls = this.#cluster.nodes.map(({ wallMs }) => wallMs).filter((wallMs) => wallMs > 0);
+    const deadlineMs = time.now() + settleMs + Math.max(...walls) - Math.min(...walls);
     for (;;) {
       await time.advance(100);
       const unfinished = this.#checker.findUnfinished();

@@ -20,6 +20,8 @@ interface VariantDefinition {
   reshape(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm;
   /** Situations that a long run of this variant must reach. */
   readonly goals?: readonly string[];
+  /** Goals of other variants that cannot be reached together with this one. */
+  readonly precludes?: readonly string[];
 }
 
 export const variants = {
@@ -72,6 +74,8 @@ export const variants = {
     // These two fault models may lose committed group state, which the checker does not model.
     reshape: (swarm) => ({ ...swarm, hasKafkaGroups: !swarm.isOverBudget && !swarm.unclean }),
     goals: kafkaGroupGoals,
+    // These groups expect every record from offset 0, so tiered topics keep everything.
+    precludes: ['remote start raised'],
   },
   queues: {
     description: 'add a queue whose workers stall, vanish, retry and acknowledge late',
@@ -106,9 +110,10 @@ export type Variant = keyof typeof variants;
 /** Combined variants are applied in this order. */
 export const variantNames = Object.keys(variants) as readonly Variant[];
 
-export function variantGoals(name: Variant): readonly string[] {
-  const { goals = [] }: VariantDefinition = variants[name];
-  return goals;
+export function variantGoals(names: readonly Variant[]): readonly string[] {
+  const selected = names.map((name): VariantDefinition => variants[name]);
+  const precluded = selected.flatMap(({ precludes = [] }) => precludes);
+  return selected.flatMap(({ goals = [] }) => goals).filter((goal) => !precluded.includes(goal));
 }
 
 /** Deletes records constantly, usually up to the high watermark. All later records must survive. */
