@@ -10,8 +10,10 @@
  * Storage IDs and the proposal are durable before they are sent, so a crash at any point leads to
  * the same cluster.
  */
-import type { DiscoverResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { type Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type {
+  DiscoverResponse,
+  Formation,
+} from '../../proto/generated/highwater/peer/v1/control.ts';
 import { PeerClient, serveMethod } from '../../proto/link/calls.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';

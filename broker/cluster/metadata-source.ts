@@ -3,8 +3,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
 import { shardOfKey } from '../../proto/records/shard-of-key.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { ControllerGateway, ControllerWait } from './controller-gateway.ts';
 

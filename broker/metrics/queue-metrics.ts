@@ -1,7 +1,6 @@
 /** Queue metrics. The leader of each partition exports them. */
 
-import type { ShareLeader } from '../queue/share-leader.ts';
-import { type ShareStats } from '../queue/share-leader.ts';
+import type { ShareLeader, ShareStats } from '../queue/share-leader.ts';
 import type { NodeView } from './node-view.ts';
 import type { MetricsRegistry } from './registry.ts';
 

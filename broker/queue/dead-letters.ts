@@ -14,8 +14,7 @@ import type { PlainRecord } from '../../proto/records/record-writer.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { DyingRecord } from './core/share-partition.ts';
 import type { LogAccess } from './queue-logs.ts';
-import type { RecordSource } from './record-source.ts';
-import { maxExaminedHeaders } from './record-source.ts';
+import { maxExaminedHeaders, type RecordSource } from './record-source.ts';
 
 interface DeadLetterWriterOptions {
   readonly metadata: MetadataSource;

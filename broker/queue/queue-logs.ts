@@ -11,12 +11,15 @@ export interface QueueLogs {
   /** Whether this broker leads a partition. Cheaper than `findLed`. */
   isLeader(partition: TopicIdPartition): boolean;
   /** Returns a partition that this broker leads, or why a queue cannot read it here. */
-  findLed(partition: TopicIdPartition): LedPartition | Failure;
+  findLed(
+    partition: TopicIdPartition,
+  ): LedPartition | { readonly kind: 'failed'; readonly failure: Failure };
   /** Gives a queue access to the logs until `signal` aborts. */
   open(queue: string, signal: AbortSignal): LogAccess;
 }
 
 export interface LedPartition {
+  readonly kind: 'led';
   readonly topic: string;
   readonly replica: Partition;
   readonly leadership: Leadership;

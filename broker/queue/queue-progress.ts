@@ -12,8 +12,7 @@ import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';
-import type { ShareLeader } from './share-leader.ts';
-import { type ShareStats } from './share-leader.ts';
+import type { ShareLeader, ShareStats } from './share-leader.ts';
 import type { ShareLeaders } from './share-leaders.ts';
 import { queueCallTimeoutMs } from './share-session.ts';
 

@@ -80,7 +80,7 @@ export class ShareLeaders {
     known?.refresh();
     if (known?.isClosed === false) return known;
     const found = this.#options.logs.findLed({ topicId, partition });
-    if ('code' in found) return found;
+    if (found.kind === 'failed') return found.failure;
     const leader = new ShareLeader(queue, found, this.#options);
     this.#leaders.set(key, leader);
     return leader;
@@ -101,7 +101,7 @@ export class ShareLeaders {
   /** Translates an error of a share partition for a worker. */
   explain(leader: ShareLeader, caught: unknown): Failure {
     const found = this.#options.logs.findLed(leader.id);
-    if ('code' in found) return found;
+    if (found.kind === 'failed') return found.failure;
     const { code, message } = HighwaterError.from(caught);
     if (workerErrors.includes(code)) return errorToFailure(caught);
     return createFailure('LEADER_NOT_AVAILABLE', {

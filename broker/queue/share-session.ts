@@ -1,10 +1,10 @@
 /** A partition leader's exclusive access to the stored state of one share partition. */
 
-import type {
-  OpenShareRequest,
-  WriteShareRequest,
+import {
+  type OpenShareRequest,
+  ShareBlockValue,
+  type WriteShareRequest,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
-import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
 import { brokerMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';

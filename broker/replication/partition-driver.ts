@@ -34,7 +34,6 @@ import { isCoveredByLease } from './core/leadership-transfer.ts';
 import { isBelowMinIsr } from './core/produce.ts';
 import {
   decideRead,
-  endOfEpoch,
   isWatermarkCurrent,
   latestOffset,
   type Position,

@@ -28,8 +28,7 @@ import {
 } from './core/manifest.ts';
 import { expiredEnd, hasGap, nextUploadStep, type UploadStep } from './core/tiering-policy.ts';
 import { UploadBacklog } from './core/upload-backlog.ts';
-import type { PartitionBucket } from './partition-bucket.ts';
-import { type StoredManifest } from './partition-bucket.ts';
+import type { PartitionBucket, StoredManifest } from './partition-bucket.ts';
 import type { TieringContext } from './tiering-context.ts';
 
 const readBytes = 1024 * 1024;

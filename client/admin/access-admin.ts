@@ -22,8 +22,7 @@ import {
   validateList,
   validateOptions,
 } from '../validation.ts';
-import type { AdminCalls } from './admin-calls.ts';
-import { type RequestOptions } from './admin-calls.ts';
+import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 
 /**
  * Describes ACLs for one principal: either `operations` on exactly one resource, or a `role`. A name

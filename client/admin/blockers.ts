@@ -25,7 +25,7 @@ export interface BlockedReplica {
    * Fenced nodes whose return would unblock the reassignment. If this is empty and there is no
    * `blockedReason`, the cluster has too few brokers.
    */
-  readonly waitsFor: readonly number[];
+  readonly waitingFor: readonly number[];
   /** A human-readable description of any other blocker. */
   readonly blockedReason?: string | undefined;
 }
@@ -131,7 +131,7 @@ export function findBlockedReplicas(
             topic: topic.name,
             partition: number,
             replicas,
-            waitsFor: blockers ?? [],
+            waitingFor: blockers ?? [],
             blockedReason,
           },
         ];

@@ -1,7 +1,7 @@
 /** Admin operations on brokers, leaders, replicas, voters and the feature level. */
-import type { ChangeVoterRequest } from '../../proto/generated/highwater/v1/admin.ts';
 import {
   adminService,
+  type ChangeVoterRequest,
   type DescribeClusterResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';

@@ -52,7 +52,7 @@ export interface ReassignmentInfo extends TopicPartition {
   /** The target replicas, preferred leader first. */
   readonly replicas: readonly number[];
   /** Fenced nodes that block the reassignment. */
-  readonly waitsFor: readonly number[];
+  readonly waitingFor: readonly number[];
   /** Nodes that block the reassignment because their disk is full. */
   readonly fullDiskNodes: readonly number[];
   /**
@@ -84,7 +84,7 @@ export async function listReassignments(
       topic: topic.name,
       partition: partition.partition,
       replicas: targetReplicas(partition),
-      waitsFor: fencedBlockers(view, topic, partition),
+      waitingFor: fencedBlockers(view, topic, partition),
       fullDiskNodes: fullDiskBlockers(topic, partition, fullNodes),
       blockedReason: describeBlocker(view, topic, partition, fullNodes),
       isAddingReplicas: partition.adding.length > 0,
@@ -107,7 +107,7 @@ export async function listLaggingReplicas(
 
 /** Whether the reassignment cannot progress until something in the cluster changes. */
 export function isBlocked(reassignment: ReassignmentInfo): boolean {
-  return reassignment.waitsFor.length > 0 || reassignment.blockedReason !== undefined;
+  return reassignment.waitingFor.length > 0 || reassignment.blockedReason !== undefined;
 }
 
 /**

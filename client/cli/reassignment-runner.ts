@@ -92,12 +92,12 @@ export class ReassignmentRunner {
     const output = this.#output;
     const fenced = new Set<number>();
     output.note('No more reassignments will be started. These continue in the background:');
-    for (const [name, { replicas, waitsFor, blockedReason }] of this.#running) {
+    for (const [name, { replicas, waitingFor, blockedReason }] of this.#running) {
       const condition =
-        waitsFor.length === 0 ? '' : `, once ${nodeList(waitsFor, ' is', ' are')} back`;
+        waitingFor.length === 0 ? '' : `, once ${nodeList(waitingFor, ' is', ' are')} back`;
       const reason = blockedReason === undefined ? '' : `; the partition ${blockedReason}`;
       output.note(`  ${name} to ${replicas.join(',')}${condition}${reason}`);
-      for (const node of waitsFor) fenced.add(node);
+      for (const node of waitingFor) fenced.add(node);
     }
     const growing = [...this.#running].flatMap(([name, { isAddingReplicas }]) =>
       isAddingReplicas ? [name] : [],
@@ -126,13 +126,13 @@ export class ReassignmentRunner {
     left += finished.length;
     for (const [name, move] of finished)
       this.#report(`${name}: ${this.#describeOutcome(move)}, ${--left} left`);
-    for (const [name, { replicas, waitsFor, blockedReason }] of this.#running) {
+    for (const [name, { replicas, waitingFor, blockedReason }] of this.#running) {
       const previous = before.get(name);
       if (previous === undefined)
         this.#report(`${name}: already being reassigned to ${replicas.join(',')}`);
-      if (waitsFor.length > 0 && previous?.waitsFor.join() !== waitsFor.join())
+      if (waitingFor.length > 0 && previous?.waitingFor.join() !== waitingFor.join())
         this.#report(
-          `${name}: waiting for ${nodeList(waitsFor, ', which is', ', which are')} fenced`,
+          `${name}: waiting for ${nodeList(waitingFor, ', which is', ', which are')} fenced`,
         );
       // Report a blocker only on its second poll: every leadership transfer is briefly leaderless.
       if (blockedReason === undefined || blockedReason !== previous?.blockedReason)
@@ -159,7 +159,7 @@ export class ReassignmentRunner {
       topic,
       partition,
       replicas: to,
-      waitsFor: [],
+      waitingFor: [],
       fullDiskNodes: [],
       isAddingReplicas: true,
     };

@@ -1,5 +1,8 @@
-import type { ListLocksRequest } from '../../proto/generated/highwater/v1/lock.ts';
-import { type LockClaim, lockService } from '../../proto/generated/highwater/v1/lock.ts';
+import {
+  type ListLocksRequest,
+  type LockClaim,
+  lockService,
+} from '../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
@@ -8,8 +11,7 @@ import type { ClientContext } from '../client-context.ts';
 import { withJson } from '../json.ts';
 import { invalidRequest, validateOptions } from '../validation.ts';
 import { resolveGuard } from './lock.ts';
-import type { LockRouter } from './lock-router.ts';
-import { type LockCallLimits } from './lock-router.ts';
+import type { LockCallLimits, LockRouter } from './lock-router.ts';
 
 /** A client that holds or waits for a lock. */
 export interface LockClaimInfo {

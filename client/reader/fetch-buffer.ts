@@ -1,8 +1,7 @@
 /** Holds fetched batches until they are consumed. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { Queue } from '../../proto/model/queue.ts';
-import type { BatchHeader } from '../../proto/records/batch-header.ts';
-import { nextBatch } from '../../proto/records/batch-header.ts';
+import { type BatchHeader, nextBatch } from '../../proto/records/batch-header.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
 import type { PartitionRange } from './read-record.ts';
 

@@ -3,8 +3,7 @@
 import { type Session, validateSession } from '../session.ts';
 import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
-import type { Topic } from '../typed/topic.ts';
-import { topicNameOf } from '../typed/topic.ts';
+import { type Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,

@@ -7,8 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { invalidRequest } from '../validation.ts';
 import { andThen, isPending, preview } from './codecs.ts';
-import type { Topic } from './topic.ts';
-import { decodeRecord } from './topic.ts';
+import { decodeRecord, type Topic } from './topic.ts';
 
 /** Receives a record that does not match its topic definition. A returned promise is awaited. */
 export type InvalidRecordListener = (error: HighwaterError, record: ReadRecord) => unknown;

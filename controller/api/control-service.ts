@@ -4,17 +4,17 @@
  */
 
 import { groupSubject } from '../../proto/console/event-subjects.ts';
-import type { ReportDroppedRecordsRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
-import {
-  type AllocateProducerIdsRequest,
-  type AlterPartitionsRequest,
-  type ElectionReportsRequest,
-  type HeartbeatRequest,
-  type HeartbeatResponse,
-  type ReadEventsRequest,
-  type ReadEventsResponse,
-  type RegisterBrokerRequest,
-  type ReportHangingTransactionRequest,
+import type {
+  AllocateProducerIdsRequest,
+  AlterPartitionsRequest,
+  ElectionReportsRequest,
+  HeartbeatRequest,
+  HeartbeatResponse,
+  ReadEventsRequest,
+  ReadEventsResponse,
+  RegisterBrokerRequest,
+  ReportDroppedRecordsRequest,
+  ReportHangingTransactionRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { serveMethod } from '../../proto/link/calls.ts';
 import { controlMethods, type PeerMethod } from '../../proto/link/methods.ts';

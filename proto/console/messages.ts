@@ -266,7 +266,7 @@ export interface ReassignmentView {
   /** The target replicas. */
   readonly replicas: readonly number[];
   /** Fenced nodes that block the reassignment. */
-  readonly waitsFor: readonly number[];
+  readonly waitingFor: readonly number[];
   readonly blockedReason?: string | undefined;
 }
 

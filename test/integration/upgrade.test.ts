@@ -8,8 +8,7 @@ import { readReplica, waitForLeader } from '../../broker/testing/cluster-view.ts
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
-import type { Client, TopicPartition } from '../../client/index.ts';
-import { connect } from '../../client/index.ts';
+import { type Client, connect, type TopicPartition } from '../../client/index.ts';
 import { updateFeaturesApi } from '../../proto/kafka/messages/admin.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';

@@ -10,8 +10,7 @@ import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type {

@@ -4,8 +4,7 @@ import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { LogMaintenance } from '../../replication/log-maintenance.ts';
 import type { Partition } from '../../replication/partition.ts';
-import type { TrafficStats } from '../traffic.ts';
-import { noTraffic, type TopicTraffic } from '../traffic.ts';
+import { noTraffic, type TopicTraffic, type TrafficStats } from '../traffic.ts';
 
 export interface LocalStorage {
   replicas(): Iterable<Partition>;

@@ -10,8 +10,7 @@ import { copyTogether, retainedBytes } from '../../../proto/model/buffer-retenti
 import type { Offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import { type BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
+import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';

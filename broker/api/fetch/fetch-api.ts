@@ -1,7 +1,6 @@
 import { type Failure, failureToError } from '../../../proto/model/failure.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Admission } from '../admission.ts';
 import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {

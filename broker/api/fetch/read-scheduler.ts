@@ -10,10 +10,8 @@
  */
 
 import { limits } from '../../../proto/model/limits.ts';
-import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import { type BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
-import type { PartitionReader } from './partition-reader.ts';
-import { type ReadStep, type StepLimits } from './partition-reader.ts';
+import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import type { PartitionReader, ReadStep, StepLimits } from './partition-reader.ts';
 
 /**
  * Per fetch, enough to keep a disk busy. Reads are limited in number as well as in bytes, because a

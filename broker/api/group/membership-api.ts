@@ -15,8 +15,7 @@ import type {
 } from '../../coordinator/group/core/classic.ts';
 import { maxMembers } from '../../coordinator/group/core/membership.ts';
 import { type Poll, pollEpochs } from '../../coordinator/group/core/polling.ts';
-import type { GroupShard } from '../../coordinator/group/group-shard.ts';
-import { type MemberRef, type PollResult } from '../../coordinator/group/group-shard.ts';
+import type { GroupShard, MemberRef, PollResult } from '../../coordinator/group/group-shard.ts';
 import { checkClientName } from '../admission.ts';
 import { type RequestContext, remoteHostOf } from '../request.ts';
 import type { GroupApiOptions } from './group-api.ts';

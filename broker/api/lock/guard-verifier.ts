@@ -10,8 +10,7 @@ import type { Partition } from '../../replication/partition.ts';
 import type { Admission } from '../admission.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import type { RequestContext } from '../request.ts';
-import type { TokenFloor } from './core/token-floors.ts';
-import { TokenFloors } from './core/token-floors.ts';
+import { type TokenFloor, TokenFloors } from './core/token-floors.ts';
 
 interface GuardVerifierOptions {
   readonly admission: Admission;

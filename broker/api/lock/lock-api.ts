@@ -6,25 +6,23 @@ import type { PartitionNumber, PartitionRef } from '../../../proto/model/ids.ts'
 import { invariant } from '../../../proto/model/invariant.ts';
 import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ClaimRef, LockClaimState } from '../../coordinator/lock/core/lock-table.ts';
 import type { LockCoordinator } from '../../coordinator/lock/lock-coordinator.ts';
-import type { LockShard } from '../../coordinator/lock/lock-shard.ts';
-import {
-  type ClaimRequest,
-  type LockDescription,
-  type LockPage,
-  type LockWait,
+import type {
+  ClaimRequest,
+  LockDescription,
+  LockPage,
+  LockShard,
+  LockWait,
 } from '../../coordinator/lock/lock-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, withLeaderHint } from '../hosted-partitions.ts';
 import type { RequestContext } from '../request.ts';
-import type { GuardVerifier } from './guard-verifier.ts';
-import { authorizeLock } from './guard-verifier.ts';
+import { authorizeLock, type GuardVerifier } from './guard-verifier.ts';
 
 interface LockApiOptions {
   readonly admission: Admission;

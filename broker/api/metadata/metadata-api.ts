@@ -5,8 +5,7 @@ import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts'
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';

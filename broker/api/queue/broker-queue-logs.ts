@@ -34,13 +34,17 @@ export function brokerQueueLogs(dependencies: Dependencies): QueueLogs {
     findLed({ topicId, partition }) {
       const ref = { topicId, topic: '', partition };
       const found = partitions.find(ref);
-      if (found.kind === 'failed') return found.failure;
+      if (found.kind === 'failed') return found;
       const { topic, replica } = found;
       const { leadership } = replica;
-      if (leadership === undefined)
-        return createFailure('NOT_LEADER', { details: partitions.leaderHint(ref) });
+      if (leadership === undefined) {
+        const failure = createFailure('NOT_LEADER', { details: partitions.leaderHint(ref) });
+        return { kind: 'failed', failure };
+      }
       // A queue on `__queues` would feed itself.
-      return internalTopicFailure(topic.name) ?? { topic: topic.name, replica, leadership };
+      const failure = internalTopicFailure(topic.name);
+      if (failure !== undefined) return { kind: 'failed', failure };
+      return { kind: 'led', topic: topic.name, replica, leadership };
     },
     open: (queue, signal) =>
       logAccess(dependencies, () =>

@@ -2,8 +2,7 @@
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type {
   AdminChange,
   ControllerGateway,

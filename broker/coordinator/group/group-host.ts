@@ -1,6 +1,5 @@
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { ShardWriter } from '../runtime/shard-writer.ts';
-import { type CommitCallback } from '../runtime/shard-writer.ts';
+import type { CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
 import type { GroupRecord, GroupState } from './core/group-state.ts';
 
 /** The parts of the shard that classic groups and share groups run on. */

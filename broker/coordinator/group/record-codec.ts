@@ -9,14 +9,12 @@
  * | `["o", group, topic id, partition]` | committed offset |
  * | `["p", group, topic id, partition, producer id]` | offset in an unfinished transaction |
  */
-import type {
-  ClassicMemberState,
-  MemberState,
-  PendingOffset,
-} from '../../../proto/generated/highwater/group/v1/records.ts';
 import {
+  type ClassicMemberState,
   GroupRecord as GroupRecordMessage,
+  type MemberState,
   type PartitionKey as PartitionKeyMessage,
+  type PendingOffset,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { isUuid, type ProducerId, producerId, topicId } from '../../../proto/model/ids.ts';

@@ -6,8 +6,7 @@ import type {
   StreamMethod,
   UnaryMethod,
 } from '../../../proto/runtime/rpc.ts';
-import type { Admission } from '../../api/admission.ts';
-import { type IncomingRequest } from '../../api/admission.ts';
+import type { Admission, IncomingRequest } from '../../api/admission.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../../api/request.ts';
 
 /** This broker's identity, from its data directory. Clients can arrive before any metadata. */

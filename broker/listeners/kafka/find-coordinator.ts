@@ -8,8 +8,7 @@ import type { RequestContext } from '../../api/request.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import { type ErrorMapping, groupError, kafkaError, transactionError } from './errors.ts';
 import { servePerKey } from './per-key.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
+import type { KafkaContext, KafkaRouter } from './router.ts';
 
 interface CoordinatorKind {
   find(api: BrokerApi, context: RequestContext, key: string): Promise<CoordinatorAddress>;

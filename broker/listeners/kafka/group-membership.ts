@@ -14,8 +14,7 @@ import { type ClassicSender, protocolMetadata } from '../../coordinator/group/co
 import { groupError, groupErrorCode } from './errors.ts';
 import { toTopicPartitions } from './group-offsets.ts';
 import { toTopicRef } from './partitions.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
+import type { KafkaContext, KafkaRouter } from './router.ts';
 
 /** A backstop only: the group's rebalance timeout, which other members also set, ends the wait. */
 const maxRebalanceWaitMs = 3_600_000;

@@ -12,9 +12,9 @@ import type { Failure } from '../../../proto/model/failure.ts';
 import { partitionNumber, type TopicRef } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
-import type { GroupApi } from '../../api/group/group-api.ts';
 import {
   type CommitResult,
+  type GroupApi,
   type GroupOffset,
   maxOffsetMetadataLength,
 } from '../../api/group/group-api.ts';
@@ -23,8 +23,7 @@ import { noTopicId } from '../../api/hosted-partitions.ts';
 import { groupError } from './errors.ts';
 import { lookupError, toPartitionRef, toTopicRef } from './partitions.ts';
 import { servePerKey } from './per-key.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
+import type { KafkaContext, KafkaRouter } from './router.ts';
 
 type CommitTopic = ElementOf<RequestOf<typeof offsetCommitApi>['topics']>;
 type CommitPartition = ElementOf<CommitTopic['partitions']>;

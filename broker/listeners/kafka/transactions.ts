@@ -20,8 +20,7 @@ import type { ProducerIdentity } from '../../coordinator/transaction/core/transa
 import { groupError, type KafkaError, kafkaError, topicError, transactionError } from './errors.ts';
 import { commitTopics, withErrorCodes } from './group-offsets.ts';
 import { toPartitionRef, toTopicRef } from './partitions.ts';
-import type { KafkaRouter } from './router.ts';
-import { type KafkaContext } from './router.ts';
+import type { KafkaContext, KafkaRouter } from './router.ts';
 
 interface WireProducer {
   readonly producerId: number;

@@ -17,8 +17,7 @@ import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { brokerContext, reserveShare } from '../../api/admission.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
@@ -27,8 +26,12 @@ import type { PartitionData } from '../../api/fetch/partition-reader.ts';
 import type { LeaderGateway } from '../../api/plain/plain-records-api.ts';
 import type { ProduceRequest, WriteResult } from '../../api/produce/produce-request.ts';
 import type { RequestContext } from '../../api/request.ts';
-import type { BrokerCaller, BrokerPeers } from '../../cluster/broker-calls.ts';
-import { type BrokerCalls, leaderAddress } from '../../cluster/broker-calls.ts';
+import {
+  type BrokerCaller,
+  type BrokerCalls,
+  type BrokerPeers,
+  leaderAddress,
+} from '../../cluster/broker-calls.ts';
 import { fetchHandler } from '../grpc/fetch-service.ts';
 import { produceHandler } from '../grpc/produce-service.ts';
 

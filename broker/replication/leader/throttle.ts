@@ -1,7 +1,11 @@
 /** Decides which replicas copy existing records at a limited rate, and what that rate is. */
 
-import type { HostedPartition } from '../../../proto/metadata/image.ts';
-import { brokerSetting, type MetadataImage, partitionsOn } from '../../../proto/metadata/image.ts';
+import {
+  brokerSetting,
+  type HostedPartition,
+  type MetadataImage,
+  partitionsOn,
+} from '../../../proto/metadata/image.ts';
 import { followerRateSetting, leaderRateSetting } from '../../../proto/model/broker-settings.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 

@@ -22,8 +22,7 @@ import {
   writeAll,
 } from '../../../proto/runtime/file-system.ts';
 import type { DiskSpace } from '../disk-space.ts';
-import type { LogStore } from '../log-store.ts';
-import { LogChanges } from '../log-store.ts';
+import { LogChanges, type LogStore } from '../log-store.ts';
 import {
   blockBytes,
   blockHeaderBytes,

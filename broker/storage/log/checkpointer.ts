@@ -9,8 +9,7 @@ import { forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { shouldUnload } from '../core/log-policies.ts';
 import type { LogContext } from '../log-context.ts';
-import type { PartitionLog } from './partition-log.ts';
-import { type CheckpointMode } from './partition-log.ts';
+import type { CheckpointMode, PartitionLog } from './partition-log.ts';
 
 /** The bytes that recovery may have to scan across all logs: about one second's worth. */
 const maxRecoveryBytes = 512 * 1024 * 1024;

@@ -19,8 +19,7 @@ import {
 } from '../log-context.ts';
 import { logName, parseLogName } from '../log-key.ts';
 import { hasBytes } from '../log-metadata.ts';
-import type { LogStore } from '../log-store.ts';
-import { LogChanges } from '../log-store.ts';
+import { LogChanges, type LogStore } from '../log-store.ts';
 import { segmentFileName } from '../segment/segment-files.ts';
 import { type RedoResult, redoDirectoryJournal } from './journal-redo.ts';
 import { type RecoveryReport, recoverLog } from './log-recovery.ts';

@@ -44,8 +44,9 @@ export const clusterRemoveCommand: Command = {
       }
       if (replicasLeft === 0) return exitCodes.ok;
       output.note(`These replicas cannot be moved off node ${nodeId}:`);
-      for (const { topic, partition, replicas, waitsFor, blockedReason } of blockedReplicas) {
-        const fenced = waitsFor.length === 0 ? [] : [`is waiting for fenced ${nodeList(waitsFor)}`];
+      for (const { topic, partition, replicas, waitingFor, blockedReason } of blockedReplicas) {
+        const fenced =
+          waitingFor.length === 0 ? [] : [`is waiting for fenced ${nodeList(waitingFor)}`];
         const reason =
           fenced.concat(blockedReason ?? []).join('; ') || 'no other node is available';
         output.note(`  ${topic}/${partition}: replicas on ${replicas.join(', ')}; ${reason}`);

@@ -54,9 +54,9 @@ const reassignmentColumns: readonly Column<ReassignmentView>[] = [
   { title: 'Copied', cell: (row) => <CopyProgress {...row} /> },
   {
     title: 'Status',
-    cell: ({ waitsFor, blockedReason }) =>
-      waitsFor.length > 0
-        ? `waiting for node ${waitsFor.join(', ')}`
+    cell: ({ waitingFor, blockedReason }) =>
+      waitingFor.length > 0
+        ? `waiting for node ${waitingFor.join(', ')}`
         : (blockedReason ?? 'in progress'),
   },
 ];

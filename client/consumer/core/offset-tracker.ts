@@ -2,8 +2,7 @@
  * Computes the offset that is safe to commit for one partition. Records may finish in any order,
  * and the offset advances only over a contiguous run of handled records.
  */
-import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
-import { offsetAfter } from '../../../proto/model/offset.ts';
+import { type LeaderEpoch, type Offset, offsetAfter } from '../../../proto/model/offset.ts';
 
 /** All records below `offset` are handled. `leaderEpoch` is that of the last one. */
 export interface HandledUpTo {

@@ -11,8 +11,7 @@
  */
 import { term as makeTerm } from '../../../proto/model/offset.ts';
 import { becomeLeader } from './leader.ts';
-import type { LogPosition } from './log.ts';
-import { isUpToDate } from './log.ts';
+import { isUpToDate, type LogPosition } from './log.ts';
 import type {
   Envelope,
   PreVoteRequest,

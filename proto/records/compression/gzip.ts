@@ -1,8 +1,7 @@
 import { isNativeError } from 'node:util/types';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { BatchError } from '../batch-error.ts';
-import type { CompressionCodec } from './codec.ts';
-import { tooLarge } from './codec.ts';
+import { type CompressionCodec, tooLarge } from './codec.ts';
 
 export const gzipCodec: CompressionCodec = {
   id: 1,

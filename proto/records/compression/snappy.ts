@@ -14,8 +14,7 @@
 import type * as Snappy from 'snappy';
 import { type BatchError, batchError } from '../batch-error.ts';
 import { importNative } from '../native-packages.ts';
-import type { CompressionCodec } from './codec.ts';
-import { tooLarge } from './codec.ts';
+import { type CompressionCodec, tooLarge } from './codec.ts';
 
 const xerialMagic = Buffer.from('82534e4150505900', 'hex');
 const xerialHeaderBytes = 16;

@@ -85,6 +85,8 @@ export function formatRemoteAddress(
  * (empty, a file path, DER) and then trusts no peer.
  */
 export function validateCaCertificate(ca: string | Buffer): void {
+  if (Array.isArray(ca))
+    throw new Error('the CA certificate is an array; join its PEM texts into one string');
   if (!ca.includes('-----BEGIN '))
     throw new Error(
       'the CA certificate is not in PEM format: it has no -----BEGIN CERTIFICATE----- line',

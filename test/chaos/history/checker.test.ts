@@ -1,6 +1,5 @@
 import { describe, expect, it, test } from 'vitest';
-import type { AnomalyName } from './checker.ts';
-import { checkHistory, inconclusiveReason } from './checker.ts';
+import { type AnomalyName, checkHistory, inconclusiveReason } from './checker.ts';
 import { cleanHistory } from './clean-history.ts';
 import type { Operation, Poll, Send } from './operation.ts';
 

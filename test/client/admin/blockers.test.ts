@@ -21,7 +21,7 @@ function analyze(change: Partial<Partition>, config: Record<string, string> = {}
   });
   const described = view.topicsByName.get('orders');
   if (described === undefined) throw new Error('expected a topic');
-  return { view, waitsFor: fencedBlockers(view, described, changed) };
+  return { view, waitingFor: fencedBlockers(view, described, changed) };
 }
 
 const nodes = (...ids: number[]) => ids.map(nodeId);
@@ -30,18 +30,18 @@ describe('reassignment status', () => {
   it('names a fenced target replica as the blocker while the ISR is too small to drop the old replicas', () => {
     const dropping = { leader: nodeId(3), replicas: nodes(3, 2, 1), removing: nodes(1) };
     const move = { ...dropping, isr: nodes(1, 3) };
-    expect(analyze(move).waitsFor).toEqual([2]);
-    expect(findBlockedReplicas(analyze(move).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
+    expect(analyze(move).waitingFor).toEqual([2]);
+    expect(findBlockedReplicas(analyze(move).view, nodeId(1))).toMatchObject([{ waitingFor: [2] }]);
     const minIsrOne = { 'min.insync.replicas': '1' };
     // Min ISR is met, so only the semi-sync replica count can still block it.
-    expect(analyze(move, minIsrOne).waitsFor).toEqual([2]);
-    expect(analyze(move, { ...minIsrOne, 'semi.sync.replicas': '1' }).waitsFor).toEqual([]);
-    expect(analyze({ ...move, removing: nodes(2) }).waitsFor).toEqual([]);
+    expect(analyze(move, minIsrOne).waitingFor).toEqual([2]);
+    expect(analyze(move, { ...minIsrOne, 'semi.sync.replicas': '1' }).waitingFor).toEqual([]);
+    expect(analyze({ ...move, removing: nodes(2) }).waitingFor).toEqual([]);
   });
 
   it('reports a replica of a leaderless partition as impossible to move off its broker', () => {
     const lost = { leader: undefined, replicas: nodes(1, 2), isr: [] };
-    expect(findBlockedReplicas(analyze(lost).view, nodeId(1))).toMatchObject([{ waitsFor: [2] }]);
+    expect(findBlockedReplicas(analyze(lost).view, nodeId(1))).toMatchObject([{ waitingFor: [2] }]);
     const movable = { leader: nodeId(1), replicas: nodes(1, 2), isr: nodes(1) };
     expect(findBlockedReplicas(analyze(movable).view, nodeId(1))).toEqual([]);
     expect(findBlockedReplicas(analyze(movable).view, nodeId(3))).toEqual([]);

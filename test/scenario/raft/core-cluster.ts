@@ -1,8 +1,7 @@
 /** A quorum of Raft cores without drivers. The test controls message delivery, flushes and time. */
 import type { Effect } from '../../../controller/raft/core/effects.ts';
 import type { InputBody } from '../../../controller/raft/core/inputs.ts';
-import type { EntryBody, LogEntry } from '../../../controller/raft/core/log.ts';
-import { LogView } from '../../../controller/raft/core/log.ts';
+import { type EntryBody, type LogEntry, LogView } from '../../../controller/raft/core/log.ts';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
 import { createMember, step } from '../../../controller/raft/core/raft.ts';
 import type { HardState, RaftState } from '../../../controller/raft/core/state.ts';

@@ -3,8 +3,7 @@
  * wrapped so that checkers can see what is durable and what is sent.
  */
 import type { Snapshot } from '../../../controller/raft/core/effects.ts';
-import type { LogPosition } from '../../../controller/raft/core/log.ts';
-import { LogView } from '../../../controller/raft/core/log.ts';
+import { type LogPosition, LogView } from '../../../controller/raft/core/log.ts';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
 import type { HardState, RaftTiming } from '../../../controller/raft/core/state.ts';
 import { type Voter, type VoterId, voterId } from '../../../controller/raft/core/voter.ts';

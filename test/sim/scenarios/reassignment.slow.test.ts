@@ -72,7 +72,7 @@ describe('a replica that cannot be removed until the target replicas are in sync
       cluster.node(4)?.restart();
       await time.advance(3_000);
       expect(await write()).toMatchObject({ offset: 2n });
-      expect(await run(client.admin.listReassignments())).toMatchObject([{ waitsFor: down }]);
+      expect(await run(client.admin.listReassignments())).toMatchObject([{ waitingFor: down }]);
 
       for (const id of down) cluster.node(id)?.start();
       await time.advance(3_000);

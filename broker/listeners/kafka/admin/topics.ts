@@ -21,8 +21,7 @@ import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import { kafkaError, topicError } from '../errors.ts';
 import { toTopicRef } from '../partitions.ts';
-import type { KafkaRouter } from '../router.ts';
-import { type KafkaHandler } from '../router.ts';
+import type { KafkaHandler, KafkaRouter } from '../router.ts';
 import { decodeSettings, topicConfigEntries } from './config-entries.ts';
 import { invalidRequest, replicaList, requestTimeout, runItems, runPartitions } from './items.ts';
 

@@ -17,8 +17,7 @@ import type { RequestContext } from '../../../api/request.ts';
 import { type PartitionKey, partitionKey } from '../../../coordinator/group/core/group-state.ts';
 import { fetchError, type KafkaError, kafkaError } from '../errors.ts';
 import { LeaderHints, lookupError, resultReader } from '../partitions.ts';
-import type { KafkaRouter } from '../router.ts';
-import { type KafkaContext } from '../router.ts';
+import type { KafkaContext, KafkaRouter } from '../router.ts';
 import { type AcknowledgementBatch, decodeAcknowledgements } from './acknowledgements.ts';
 import { ShareSessions, sessionEpochs } from './sessions.ts';
 

@@ -11,8 +11,7 @@ import type { AssignedShareMember } from '../../../coordinator/group/share-group
 import { groupError } from '../errors.ts';
 import { groupOperations } from '../operations.ts';
 import { servePerKey } from '../per-key.ts';
-import type { KafkaRouter } from '../router.ts';
-import { type KafkaContext } from '../router.ts';
+import type { KafkaContext, KafkaRouter } from '../router.ts';
 
 type ShareGroup = ElementOf<ResponseOf<typeof shareGroupDescribeApi>['groups']>;
 

@@ -11,8 +11,10 @@ import { parseRole } from '../../../../broker/security/core/acl-index.ts';
 import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
 import { deliveryService } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import { fetchService } from '../../../../proto/generated/highwater/v1/fetch.ts';
-import type { AlterQueueRequest } from '../../../../proto/generated/highwater/v1/queue.ts';
-import { queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
+import {
+  type AlterQueueRequest,
+  queueService,
+} from '../../../../proto/generated/highwater/v1/queue.ts';
 import { transactionService } from '../../../../proto/generated/highwater/v1/transaction.ts';
 import {
   deleteTopicsApi,

@@ -4,8 +4,7 @@ import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
 import { transactionTopics } from '../variants/transactions.ts';
-import type { TransactionStage } from './stage.ts';
-import { type PlannedTransaction } from './stage.ts';
+import type { PlannedTransaction, TransactionStage } from './stage.ts';
 
 const deliberateAbort = new Error('aborted by the workload');
 

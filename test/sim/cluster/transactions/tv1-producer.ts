@@ -13,8 +13,7 @@ import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { choose } from '../../world.ts';
 import { KafkaConnections } from './kafka-connections.ts';
-import type { TransactionStage } from './stage.ts';
-import { type PlannedRecord } from './stage.ts';
+import type { PlannedRecord, TransactionStage } from './stage.ts';
 
 /** Sends a request and returns its error code. */
 type Request = (connection: KafkaTestClient) => Promise<number | undefined>;
