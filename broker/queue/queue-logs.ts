@@ -1,4 +1,4 @@
-/** What queues need from the partition logs. `api/queue/broker-queue-logs.ts` implements it. */
+/** The interface from queues to the partition logs. `api/queue/broker-queue-logs.ts` implements it. */
 
 import type { Failure } from '../../proto/model/failure.ts';
 import type { PartitionNumber, TopicIdPartition } from '../../proto/model/ids.ts';

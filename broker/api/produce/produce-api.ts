@@ -114,7 +114,7 @@ type Obstacle =
   | { readonly kind: 'busy-log'; readonly replica: Partition; readonly header: BatchHeader }
   | { readonly kind: 'turn' };
 
-/** What became of one write. After `appended`, the gate or the replica reports its result. */
+/** The outcome of one write. After `appended`, the gate or the replica reports its result. */
 type AppendResult =
   | { readonly kind: 'appended' }
   | { readonly kind: 'rejected'; readonly failure: Failure }
