@@ -31,10 +31,6 @@ export const kafkaDefinitions = {
   'flush.ms': flushInterval(0),
   'index.interval.bytes': fixed('4096', automaticIndexes),
   'segment.index.bytes': fixed('10485760', automaticIndexes),
-  'max.compaction.lag.ms': fixed(
-    maxInt64,
-    'Compaction has no deadline. To run it sooner, lower segment.ms and min.cleanable.dirty.ratio.',
-  ),
   'message.timestamp.after.max.ms': fixed(
     `${limits.maxTimestampAheadMs}`,
     'Timestamps may be at most this far ahead of the broker.',

@@ -23,7 +23,7 @@ const dayMs = 86_400_000;
 const MiB = 1024 * 1024;
 const unlimited = Number.MAX_SAFE_INTEGER;
 
-function duration(min: number, value: number, description: string) {
+function duration(min: number, value: number | string, description: string) {
   return {
     type: { kind: 'integer', min, max: unlimited, unit: 'ms' },
     default: String(value),
@@ -142,6 +142,11 @@ const appliedDefinitions = {
     'How long compaction retains tombstones (records without a value).',
   ),
   'min.compaction.lag.ms': duration(0, 0, 'Records younger than this are not compacted.'),
+  'max.compaction.lag.ms': duration(
+    1,
+    maxInt64,
+    'Records older than this are compacted even if the log is idle or below min.cleanable.dirty.ratio.',
+  ),
   'min.cleanable.dirty.ratio': {
     type: {
       kind: 'text',
@@ -237,6 +242,8 @@ export interface TopicSettings {
   readonly minDirtyRatio: number;
   readonly deleteRetentionMs: number;
   readonly minCompactionLagMs: number;
+  /** 2^53 - 1 if there is no limit. */
+  readonly maxCompactionLagMs: number;
   /** The lock that must guard every write, if any. */
   readonly guardLock: string | undefined;
 }
@@ -306,6 +313,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     minDirtyRatio: read('min.cleanable.dirty.ratio'),
     deleteRetentionMs: read('delete.retention.ms'),
     minCompactionLagMs: read('min.compaction.lag.ms'),
+    maxCompactionLagMs: read('max.compaction.lag.ms'),
     guardLock: read('guard.lock') || undefined,
   };
 }
@@ -323,6 +331,9 @@ export function findSettingConflict(config: ReadonlyMap<string, string>): string
     explicit('unclean.recovery') === 'longest'
   )
     return 'unclean.leader.election.enable=false contradicts unclean.recovery=longest; reset one of them';
+  const { minCompactionLagMs, maxCompactionLagMs } = readTopicSettings(config);
+  if (minCompactionLagMs > maxCompactionLagMs)
+    return `min.compaction.lag.ms=${minCompactionLagMs} exceeds max.compaction.lag.ms=${maxCompactionLagMs}; lower it, or raise max.compaction.lag.ms`;
   return undefined;
 }
 
