@@ -1,6 +1,7 @@
 /** Repository conventions that the linter and the import rules cannot express. */
 import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { differencesPage, differencesPath } from './compat/differential/differences-page.ts';
 import { projectFileExists, projectFiles, readProjectFile } from './support/repository.ts';
 
 const files = projectFiles();
@@ -44,6 +45,10 @@ describe('source files', () => {
 });
 
 describe('documentation', () => {
+  it('lists the accepted differences from Kafka, as `npm run docs` writes them', () => {
+    expect(readProjectFile(differencesPath)).toBe(differencesPage);
+  });
+
   it('links only to files that exist', () => {
     const broken = documents.flatMap((path) =>
       [...readProjectFile(path).matchAll(/\]\((?!https?:|#)([^)#]+)(#[^)]*)?\)/g)]

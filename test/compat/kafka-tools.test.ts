@@ -2,14 +2,14 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import kafkajs from 'kafkajs';
-import { afterAll, beforeAll, beforeEach, expect, it, type TestContext } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { readReplica } from '../../broker/testing/cluster-view.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { leaderRateSetting } from '../../proto/model/broker-settings.ts';
 import { maxInt64 } from '../../proto/model/setting.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { startKafka } from './apache-kafka.ts';
 import { Java, skipWithout } from './toolchains.ts';
 
 const patiently = { timeout: 240_000, interval: 1_000 };
@@ -32,39 +32,9 @@ async function scratchFile(name: string, text: string): Promise<string> {
   return path;
 }
 
-/** Starts a single Apache Kafka node. */
-async function startKafka(
-  context: TestContext,
-  java: Java,
-): Promise<AsyncDisposable & { address: string }> {
-  const [port, controllerPort] = await freePorts(2);
-  const address = `127.0.0.1:${port}`;
-  const settings = [
-    'node.id=1',
-    'process.roles=broker,controller',
-    `listeners=PLAINTEXT://${address},CONTROLLER://127.0.0.1:${controllerPort}`,
-    'controller.listener.names=CONTROLLER',
-    `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
-    `log.dirs=${join(cluster.directory, 'kafka')}`,
-    'offsets.topic.replication.factor=1',
-    'offsets.topic.num.partitions=1',
-    'group.initial.rebalance.delay.ms=0',
-  ];
-  const file = await scratchFile('server.properties', settings.join('\n'));
-  await java.run(
-    'kafka.tools.StorageTool',
-    'format',
-    '--cluster-id',
-    'bWlncmF0aW9uLXNvdXJjZQ',
-    '--config',
-    file,
-  );
-  return { ...java.start(context, 'kafka.Kafka', file), address };
-}
-
 it('MirrorMaker 2 copies records, settings and group offsets from Apache Kafka', async (context) => {
   const java = await Java.install();
-  await using source = await startKafka(context, java);
+  await using source = await startKafka(context, java, cluster.directory);
   const kafka = new kafkajs.Kafka({
     brokers: [source.address],
     logLevel: kafkajs.logLevel.NOTHING,
