@@ -39,7 +39,12 @@ export interface MembershipOptions {
   readonly storageStamp: () => number;
   readonly disk: {
     readonly isStalled: boolean;
-    readonly space: { readonly isOutOfSpace: boolean };
+    readonly space: {
+      readonly isOutOfSpace: boolean;
+      readonly freeBytes: number;
+      readonly totalBytes: number;
+    };
+    readonly flushLatency: { readonly currentMs: number | undefined };
   };
   readonly listener: MembershipListener;
 }
@@ -68,6 +73,7 @@ export interface MembershipListener {
  * when controllers respond at once but none of them is active.
  */
 const minTickIntervalMs = 50;
+const maxReportedFlushMs = 3_600_000;
 
 export class MembershipDriver {
   readonly #options: MembershipOptions;
@@ -297,18 +303,24 @@ export class MembershipDriver {
   }
 
   #heartbeat(controller: NodeId, wantsShutdown: boolean): void {
-    const { links, clock, nodeId, sessionMs } = this.#options;
+    const { links, clock, nodeId, sessionMs, disk } = this.#options;
     const { brokerEpoch } = this.#state;
     if (brokerEpoch === undefined) return;
     const sentMs = clock.now();
+    const flushMs = disk.flushLatency.currentMs;
     const message = {
       nodeId,
       brokerEpoch,
       revision: this.#options.appliedRevision(),
       wantsShutdown,
       storageStamp: this.#options.storageStamp(),
-      diskFailing: this.#options.disk.isStalled,
-      diskFull: this.#options.disk.space.isOutOfSpace,
+      diskFailing: disk.isStalled,
+      diskFull: disk.space.isOutOfSpace,
+      flushMs:
+        flushMs === undefined ? undefined : Math.min(Math.round(flushMs), maxReportedFlushMs),
+      // Some network file systems claim more bytes than the message can hold.
+      diskFreeBytes: Math.min(Math.floor(disk.space.freeBytes), Number.MAX_SAFE_INTEGER),
+      diskTotalBytes: Math.min(Math.floor(disk.space.totalBytes), Number.MAX_SAFE_INTEGER),
     };
     links.call(controller, controlMethods.heartbeat, message, sessionMs).then(
       (response) => this.#onHeartbeatResponse(controller, sentMs, response),

@@ -29,6 +29,7 @@ export class DiskSpace {
   readonly #clock: Clock;
   readonly #disk: WatchedDisk;
   #free: number;
+  #total = 0;
   /** Bytes that the latest sample may not reflect. */
   #unsampledBytes = 0;
   /** Bytes held by `withReservation` and not yet written. */
@@ -52,7 +53,14 @@ export class DiskSpace {
   }
 
   static async watch(fs: FileSystem, clock: Clock, disk: WatchedDisk): Promise<DiskSpace> {
-    return new DiskSpace(fs, clock, disk, await fs.freeBytes(disk.path));
+    const space = new DiskSpace(fs, clock, disk, await fs.freeBytes(disk.path));
+    space.#total = await fs.totalBytes(disk.path);
+    return space;
+  }
+
+  /** The size of the disk. It is sampled too, because a volume can grow while in use. */
+  get totalBytes(): number {
+    return this.#total;
   }
 
   /** The latest sample, minus unwritten, newly appended and reserved bytes. */
@@ -137,10 +145,11 @@ export class DiskSpace {
     if (this.#isSampling) return;
     this.#isSampling = true;
     this.#unsampledBytes = this.#disk.unstored.used;
-    this.#fs
-      .freeBytes(this.#disk.path)
+    const { path } = this.#disk;
+    Promise.all([this.#fs.freeBytes(path), this.#fs.totalBytes(path)])
       .then(
-        (free) => {
+        ([free, total]) => {
+          this.#total = total;
           this.#free = Math.max(0, free - this.#unsampledBytes);
           if (!this.hasSpace(hysteresisBytes)) this.#overQuotaUntilMs = Number.NEGATIVE_INFINITY;
           else if (this.#sawNoSpaceError) this.#overQuotaUntilMs = this.#clock.now() + quotaHoldMs;

@@ -14,6 +14,7 @@ import { DiskSpace } from './disk-space.ts';
 import { BackgroundFlusher } from './flush/background-flusher.ts';
 import { LogFolders } from './flush/directory-sync.ts';
 import { FlushJournal } from './flush/flush-journal.ts';
+import { FlushLatency } from './flush/flush-latency.ts';
 import { FlushScheduler } from './flush/flush-scheduler.ts';
 import { IoWatchdog } from './flush/io-watchdog.ts';
 import { ReadBufferPool } from './log/read-buffer-pool.ts';
@@ -88,6 +89,7 @@ export interface LogContext extends BaseContext {
   readonly pendingMemory: PendingBatchMemory;
   readonly journal: FlushJournal;
   readonly flusher: FlushScheduler;
+  readonly flushLatency: FlushLatency;
   readonly backgroundFlusher: BackgroundFlusher;
   /** Calls `writer.pump()` at the end of the current event-loop tick. */
   readonly pumpSoon: (writer: { pump(): void }) => void;
@@ -150,6 +152,7 @@ export async function createLogContext(
     { fs, space, store, path: `${path}/journal`, fileBytes, maxFiles, onFatal },
     nextJournalSequence,
   );
+  const latency = new FlushLatency(clock);
   return {
     ...base,
     expiryTime: options.expiryTime ?? (() => clock.wall()),
@@ -171,7 +174,8 @@ export async function createLogContext(
     tails: new TailCache(limits.tailCacheBytes),
     pendingMemory: new PendingBatchMemory(limits.maxUnstoredBytes / 2),
     journal,
-    flusher: new FlushScheduler({ clock, journal, watchdog, onFatal }),
+    flusher: new FlushScheduler({ clock, journal, watchdog, latency, onFatal }),
+    flushLatency: latency,
     backgroundFlusher: new BackgroundFlusher(clock),
     pumpSoon: batchPerTick(clock, (writer) => writer.pump()),
     loads: new Semaphore(maxConcurrentLoads),

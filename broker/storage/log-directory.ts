@@ -20,6 +20,7 @@ import { LogScrubber, type ScrubReport } from './cleaner/log-scrubber.ts';
 import { mayExpire } from './core/log-policies.ts';
 import type { CleanShutdown } from './data-directory.ts';
 import type { DiskSpace } from './disk-space.ts';
+import { type FlushLatency } from './flush/flush-latency.ts';
 import { Checkpointer, maxConcurrentCheckpoints } from './log/checkpointer.ts';
 import { quarantineFolder, removeLogs } from './log/log-removal.ts';
 import { PartitionLog } from './log/partition-log.ts';
@@ -67,8 +68,15 @@ export class LogDirectory {
     return this.#context.limits;
   }
 
-  get space(): Pick<DiskSpace, 'freeBytes' | 'isOutOfSpace' | 'isFullDespiteFreeBytes'> {
+  get space(): Pick<
+    DiskSpace,
+    'freeBytes' | 'totalBytes' | 'isOutOfSpace' | 'isFullDespiteFreeBytes'
+  > {
     return this.#context.space;
+  }
+
+  get flushLatency(): Pick<FlushLatency, 'currentMs'> {
+    return this.#context.flushLatency;
   }
 
   /** True while disk I/O hangs. The node should be fenced until it resumes (rule B5.9). */

@@ -147,7 +147,7 @@ async function heartbeat(
 ): Promise<HeartbeatResponse> {
   const { quorum, stateMachine, queue, monitor, clock, sessionMs, electionMs } = options;
   const { nodeId } = request;
-  monitor.recordContact(nodeId, request.brokerEpoch, request.diskFull);
+  monitor.recordContact(nodeId, request.brokerEpoch, request);
   const { isActive, term } = quorum.status;
   const wallMs = Math.max(0, clock.wall());
   const common = { sessionMs, revision: stateMachine.image.revision, term, wallMs };

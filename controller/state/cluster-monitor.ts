@@ -17,8 +17,10 @@ import type { Logger } from '../../proto/runtime/logger.ts';
 import { hasEnded } from './core/brokers/registration.ts';
 import {
   advanceSessionClock,
+  type DiskReport,
   msUntilNextExpiry,
   recordDisconnect,
+  recordDisk,
   renewSession,
 } from './core/brokers/sessions.ts';
 import {
@@ -108,14 +110,16 @@ export class ClusterMonitor implements MetadataWatcher {
 
   /**
    * Renews a broker's session. Only the registered epoch counts: a bogus higher epoch would outrank
-   * later registrations and make their sessions expire. Only heartbeats supply `isDiskFull`.
+   * later registrations and make their sessions expire. Only heartbeats supply `disk`.
    */
-  recordContact(nodeId: NodeId, brokerEpoch: BrokerEpoch, isDiskFull?: boolean): void {
+  recordContact(nodeId: NodeId, brokerEpoch: BrokerEpoch, disk?: DiskReport): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     // Advance the session clock first, or the session would be renewed as of the last tick.
     this.#advanceSessionClock();
     renewSession(this.maintenance.sessions, nodeId, brokerEpoch);
-    if (isDiskFull !== undefined) setDiskFull(this.maintenance.transfers, nodeId, isDiskFull);
+    if (disk === undefined) return;
+    recordDisk(this.maintenance.sessions, nodeId, disk);
+    setDiskFull(this.maintenance.transfers, nodeId, disk.diskFull);
   }
 
   /**

@@ -7,7 +7,7 @@ import type { NodeId } from '../model/ids.ts';
 import type { LeaderEpoch } from '../model/offset.ts';
 import { effectiveMinIsr, effectiveSemiSyncReplicas } from '../model/topic-settings.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
-import { colocatedReplicas } from './machines.ts';
+import { colocatedReplicas, countMachines } from './machines.ts';
 
 /**
  * Returns the partition's effective min ISR. During a reassignment it is based on the smaller of
@@ -57,6 +57,43 @@ export function isServing(image: Pick<MetadataImage, 'brokers'>, node: NodeId): 
 export function isStaying(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
   const broker = image.brokers.get(node);
   return broker?.state === 'active' && broker.intent === 'serve';
+}
+
+/** Whether the cluster routes around the broker, because it is slow, full or flapping. */
+export function isDegraded(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
+  return image.brokers.get(node)?.degradation !== undefined;
+}
+
+/** Whether the broker is degraded because of its disk. A flapping one only loses leadership. */
+export function hasDegradedDisk(image: Pick<MetadataImage, 'brokers'>, node: NodeId): boolean {
+  const cause = image.brokers.get(node)?.degradation?.cause;
+  return cause === 'slow-disk' || cause === 'full-disk';
+}
+
+/**
+ * Whether the replica should stay out of the ISR, because its disk is degraded and the partition
+ * can do without it. That takes max(min ISR, k, 2) healthy in-sync copies on different machines,
+ * one of which may lead. A sidelined replica keeps replicating, and rejoins when this turns false.
+ * A replica that a reassignment adds must join once, or the reassignment would never finish.
+ */
+export function isSidelined(
+  image: Pick<MetadataImage, 'brokers'>,
+  { topic, partition }: HostedPartition,
+  node: NodeId,
+): boolean {
+  if (!hasDegradedDisk(image, node) || partition.adding.includes(node)) return false;
+  const healthy = partition.isr.filter(
+    (other) => isServing(image, other) && !isDegraded(image, other) && !isLeaving(partition, other),
+  );
+  const needed = Math.max(
+    partitionMinIsr(topic, partition),
+    partitionSemiSyncReplicas(topic, partition),
+    2,
+  );
+  return (
+    countMachines(image.brokers, healthy) >= needed &&
+    healthy.some((other) => isStaying(image, other))
+  );
 }
 
 /**

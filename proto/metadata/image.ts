@@ -5,6 +5,7 @@
 import type {
   BrokerIntent,
   BrokerRegistered,
+  Degradation,
   PartitionState,
   RequestDone,
   Voter,
@@ -73,6 +74,8 @@ export interface BrokerImage
   readonly state: 'fenced' | 'active' | 'stopping';
   /** The state that an operator requested. It survives restarts. */
   readonly intent: BrokerIntent;
+  /** Set while the cluster routes around this broker. A restart clears it. */
+  readonly degradation?: Degradation | undefined;
 }
 
 export interface TopicImage {

@@ -8,6 +8,7 @@ import { totalLength } from '../model/buffer-retention.ts';
 import { HighwaterError } from '../model/errors.ts';
 
 export type {
+  Degradation,
   ElectionCause,
   MetadataRecord,
   PartitionState,

@@ -161,6 +161,10 @@ function replayBody(
       if (intent === 'unspecified') return 'the broker intent must be serve, drain or remove';
       return updateBroker(draft, { nodeId }, (broker) => ({ ...broker, intent }));
     }
+    case 'brokerDegradationChanged': {
+      const { degradation } = body.value;
+      return updateBroker(draft, body.value, (broker) => ({ ...broker, degradation }));
+    }
     case 'brokerConfigChanged':
       return setBrokerConfig(draft, body.value);
     case 'brokerRemoved':

@@ -32,10 +32,11 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
 }
 
 function* brokerRecords(broker: BrokerImage): IterableIterator<MetadataRecord> {
-  const { state, intent, ...registered } = broker;
+  const { state, intent, degradation, ...registered } = broker;
   const { nodeId, brokerEpoch: epoch } = broker;
   yield record('brokerRegistered', registered);
   if (intent !== 'serve') yield record('brokerIntentChanged', { nodeId, intent });
+  if (degradation !== undefined) yield record('brokerDegradationChanged', { nodeId, degradation });
   if (state === 'active') yield record('brokerUnfenced', { nodeId, brokerEpoch: epoch });
   if (state === 'stopping') yield record('brokerStopping', { nodeId, brokerEpoch: epoch });
 }

@@ -29,6 +29,8 @@ export interface FileSystem {
   syncDirectory(path: string): Promise<void>;
   /** Available space on the disk that holds the path. */
   freeBytes(path: string): Promise<number>;
+  /** The size of the disk that holds the path. */
+  totalBytes(path: string): Promise<number>;
   /**
    * Takes an exclusive lock on the file at `path`, or resolves to undefined if another process
    * holds it. The OS releases the lock however the process exits, so it cannot go stale.

@@ -11,6 +11,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { type FlushShare, planFlush } from '../core/flush-plan.ts';
 import type { FlushJournal, JournaledLog } from './flush-journal.ts';
+import { type FlushLatency } from './flush-latency.ts';
 import type { IoWatchdog } from './io-watchdog.ts';
 import type { JournalEntry } from './journal-format.ts';
 
@@ -42,6 +43,7 @@ export interface FlushSchedulerOptions {
   readonly clock: Clock;
   readonly journal: FlushJournal;
   readonly watchdog: IoWatchdog;
+  readonly latency: FlushLatency;
   onFatal(error: unknown): void;
 }
 
@@ -102,7 +104,7 @@ export class FlushScheduler {
       else unwritten.push(target);
     }
     this.#waiting = new Set();
-    if (shares.length === 0) return flushEach(inPlace);
+    if (shares.length === 0) return this.#flushEach(inPlace);
 
     const forJournal = [...written, ...unwritten];
     const { method, journalRoundsLeft } = planFlush(shares, this.#journalRoundsLeft);
@@ -110,12 +112,20 @@ export class FlushScheduler {
     if (method === 'journal') {
       const round = journalRound(forJournal);
       if (this.#options.journal.hasCapacity(round.bytes, round.entries.length)) {
-        const [isStored] = await Promise.all([this.#writeJournal(round), flushEach(inPlace)]);
+        const [isStored] = await Promise.all([this.#writeJournal(round), this.#flushEach(inPlace)]);
         if (isStored) return;
       }
     }
     for (const target of unwritten) target.forceWrite();
-    await flushEach([...inPlace, ...written]);
+    await this.#flushEach([...inPlace, ...written]);
+  }
+
+  #flushEach(targets: readonly FlushTarget[]): Promise<void> {
+    return forEachConcurrent(targets, maxConcurrentFlushes, async (target) => {
+      // The log may have started an exclusive task while earlier ones were being flushed.
+      if (target.flushShare() === undefined) return;
+      await this.#options.latency.measure(target.flushInPlace());
+    });
   }
 
   /** Returns false if the disk is full. Avoids a promise per log, as a round may have thousands. */
@@ -123,10 +133,10 @@ export class FlushScheduler {
     for (const target of targets) target.onFlushStarted();
     let isStored: boolean;
     try {
-      const { journal, watchdog } = this.#options;
+      const { journal, watchdog, latency } = this.#options;
       // Watch this write, not the round: thousands of in-place flushes are slow even on a healthy
       // disk.
-      isStored = await watchdog.watch(journal.write(entries, targets));
+      isStored = await watchdog.watch(latency.measure(journal.write(entries, targets)));
     } catch (error) {
       for (const target of targets) target.onFlushFinished(undefined);
       throw error;
@@ -165,11 +175,3 @@ function journalRound(targets: readonly FlushTarget[]): JournalRound {
 
 /** Each flush occupies a pool thread, which reads and writes need too. */
 const maxConcurrentFlushes = 4;
-
-function flushEach(targets: readonly FlushTarget[]): Promise<void> {
-  return forEachConcurrent(targets, maxConcurrentFlushes, async (target) => {
-    // The log may have started an exclusive task while earlier ones were being flushed.
-    if (target.flushShare() === undefined) return;
-    await target.flushInPlace();
-  });
-}

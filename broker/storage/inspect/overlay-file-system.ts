@@ -21,6 +21,7 @@ export class OverlayFileSystem implements FileSystem {
   readonly removeTree = rejectReadOnly;
   readonly syncDirectory = rejectReadOnly;
   readonly freeBytes = rejectReadOnly;
+  readonly totalBytes = rejectReadOnly;
   readonly lock = rejectReadOnly;
   readonly #disk: FileSystem;
   /** Writes by path. Later ones take precedence. */

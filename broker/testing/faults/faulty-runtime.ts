@@ -168,6 +168,7 @@ class KillableFileSystem {
       removeTree: (path) => this.#run(() => inner.removeTree(path)),
       syncDirectory: (path) => this.#run(() => inner.syncDirectory(path)),
       freeBytes: (path) => this.#run(() => inner.freeBytes(path)),
+      totalBytes: (path) => this.#run(() => inner.totalBytes(path)),
       lock: (path) => this.#run(() => inner.lock(path)),
     };
   }

@@ -117,6 +117,13 @@ class NodeFileSystem implements FileSystem {
     );
   }
 
+  totalBytes(path: string): Promise<number> {
+    return withErrorContext('total-bytes', path, async () => {
+      const disk = await files.statfs(path);
+      return disk.blocks * disk.bsize;
+    });
+  }
+
   freeBytes(path: string): Promise<number> {
     return withErrorContext('free-bytes', path, async () => {
       const disk = await files.statfs(path);

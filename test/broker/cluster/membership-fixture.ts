@@ -40,7 +40,11 @@ export function createMembership(broker: Node, controller: Node, options: Fixtur
     nodeId: broker.address.nodeId,
     registration,
     appliedRevision: () => revision(0),
-    disk: { isStalled: false, space: { isOutOfSpace: false } },
+    disk: {
+      isStalled: false,
+      space: { isOutOfSpace: false, freeBytes: 1, totalBytes: 1 },
+      flushLatency: { currentMs: undefined },
+    },
     storageStamp: () => 0,
     listener: {
       onGranted: () => Promise.resolve(),

@@ -157,6 +157,10 @@ export class FaultyFileSystem implements FileSystem {
     return this.#inner.makeDirectory(path);
   }
 
+  totalBytes(path: string): Promise<number> {
+    return this.#inner.totalBytes(path);
+  }
+
   lock(path: string): Promise<DirectoryLock | undefined> {
     return this.#inner.lock(path);
   }

@@ -85,6 +85,10 @@ export class LossyFileSystem implements FileSystem {
     return this.#inner.freeBytes(path);
   }
 
+  totalBytes(path: string): Promise<number> {
+    return this.#inner.totalBytes(path);
+  }
+
   lock(path: string): Promise<DirectoryLock | undefined> {
     return this.#inner.lock(path);
   }

@@ -225,6 +225,10 @@ class MemoryFileSystem implements FileSystem {
     return this.#disk.freeBytes;
   }
 
+  totalBytes(): Promise<number> {
+    return Promise.resolve(this.#disk.capacityBytes);
+  }
+
   async lock(path: string): Promise<DirectoryLock | undefined> {
     await this.begin('lock', path);
     if (findNode(this.#disk.tree.root, path) === undefined) this.#create(path);

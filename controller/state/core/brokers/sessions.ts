@@ -38,6 +38,15 @@ interface Contact {
   isRefused: boolean;
   /** When the last storage stamp was issued. */
   stampedMs: number;
+  disk: DiskReport | undefined;
+}
+
+/** What a heartbeat says about the broker's disk. The fields are documented on `HeartbeatRequest`. */
+export interface DiskReport {
+  readonly diskFull: boolean;
+  readonly flushMs?: number | undefined;
+  readonly diskFreeBytes: number;
+  readonly diskTotalBytes: number;
 }
 
 /** Extends the timeout by this fraction, to allow for clock drift between machines. */
@@ -71,6 +80,18 @@ export function renewSession(
   } else if (contact === undefined || contact.brokerEpoch < brokerEpoch) {
     startSession(sessions, nodeId, brokerEpoch).hasContact = true;
   }
+}
+
+/** Stores the report of a heartbeat that has just renewed the broker's session. */
+export function recordDisk(sessions: SessionsState, nodeId: NodeId, disk: DiskReport): void {
+  const contact = sessions.contacts.get(nodeId);
+  if (contact !== undefined) contact.disk = disk;
+}
+
+/** Returns the latest report of the registered incarnation, unless its session has expired. */
+export function reportedDisk(sessions: SessionsState, broker: BrokerImage): DiskReport | undefined {
+  const isLive = brokerPresence(sessions, broker) === 'confirmed';
+  return isLive ? sessions.contacts.get(broker.nodeId)?.disk : undefined;
 }
 
 /** The connection to a broker broke, or a new one was refused. */
@@ -174,6 +195,7 @@ function startSession(sessions: SessionsState, nodeId: NodeId, brokerEpoch: Brok
     brokenMs: undefined,
     isRefused: false,
     stampedMs: clockMs,
+    disk: undefined,
   };
   sessions.contacts.set(nodeId, contact);
   return contact;

@@ -15,6 +15,17 @@ export const BrokerIntent = {
   fromWire: (id: number): BrokerIntent => brokerIntentTexts[id] ?? 'unspecified',
 };
 
+
+export type DegradationCause = 'unspecified' | 'slow-disk' | 'full-disk' | 'flapping';
+
+const degradationCauseTexts: readonly (DegradationCause | undefined)[] = ['unspecified', 'slow-disk', 'full-disk', 'flapping'];
+const degradationCauseNumbers: Readonly<Record<DegradationCause, number>> = { 'unspecified': 0, 'slow-disk': 1, 'full-disk': 2, 'flapping': 3 };
+export const DegradationCause = {
+  toWire: (text: DegradationCause): number => degradationCauseNumbers[text],
+  /** An unknown value from a newer version reads as unspecified. */
+  fromWire: (id: number): DegradationCause => degradationCauseTexts[id] ?? 'unspecified',
+};
+
 /** Why an election was started. */
 export type ElectionCause = 'unspecified' | 'leader-lost' | 'resigned' | 'planned' | 'operator';
 
@@ -29,7 +40,7 @@ export const ElectionCause = {
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'brokerDegradationChanged'; readonly value: BrokerDegradationChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | undefined;
 }
 
 export const MetadataRecord = {
@@ -46,6 +57,7 @@ export const MetadataRecord = {
     if (message.body?.kind === 'brokerStamped') BrokerStamped.write(message.body.value, writer.uint32(82).fork()).ldelim();
     if (message.body?.kind === 'brokerRemoved') BrokerRemoved.write(message.body.value, writer.uint32(90).fork()).ldelim();
     if (message.body?.kind === 'brokerConfigChanged') BrokerConfigChanged.write(message.body.value, writer.uint32(242).fork()).ldelim();
+    if (message.body?.kind === 'brokerDegradationChanged') BrokerDegradationChanged.write(message.body.value, writer.uint32(282).fork()).ldelim();
     if (message.body?.kind === 'topicCreated') TopicCreated.write(message.body.value, writer.uint32(98).fork()).ldelim();
     if (message.body?.kind === 'topicDeleted') TopicDeleted.write(message.body.value, writer.uint32(106).fork()).ldelim();
     if (message.body?.kind === 'topicConfigChanged') TopicConfigChanged.write(message.body.value, writer.uint32(114).fork()).ldelim();
@@ -84,6 +96,7 @@ export const MetadataRecord = {
         case 82: body_ = { kind: 'brokerStamped', value: BrokerStamped.read(reader, beginNested(reader)) }; break;
         case 90: body_ = { kind: 'brokerRemoved', value: BrokerRemoved.read(reader, beginNested(reader)) }; break;
         case 242: body_ = { kind: 'brokerConfigChanged', value: BrokerConfigChanged.read(reader, beginNested(reader)) }; break;
+        case 282: body_ = { kind: 'brokerDegradationChanged', value: BrokerDegradationChanged.read(reader, beginNested(reader)) }; break;
         case 98: body_ = { kind: 'topicCreated', value: TopicCreated.read(reader, beginNested(reader)) }; break;
         case 106: body_ = { kind: 'topicDeleted', value: TopicDeleted.read(reader, beginNested(reader)) }; break;
         case 114: body_ = { kind: 'topicConfigChanged', value: TopicConfigChanged.read(reader, beginNested(reader)) }; break;
@@ -558,6 +571,80 @@ export const BrokerIntentChanged = {
   },
   decode(bytes: Uint8Array): BrokerIntentChanged {
     return decodeMessage('BrokerIntentChanged', bytes, (reader) => BrokerIntentChanged.read(reader, reader.len));
+  },
+};
+
+/** Starts, changes or ends a broker's degradation. A new registration also ends it. */
+export interface BrokerDegradationChanged {
+  readonly nodeId: NodeId;
+  /** Absent if the broker is back in full service. */
+  readonly degradation?: Degradation | undefined;
+}
+
+export const BrokerDegradationChanged = {
+  write(message: BrokerDegradationChanged, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.degradation !== undefined) Degradation.write(message.degradation, writer.uint32(18).fork()).ldelim();
+    return writer;
+  },
+  encode(message: BrokerDegradationChanged): readonly Uint8Array[] {
+    return [BrokerDegradationChanged.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BrokerDegradationChanged {
+    let nodeId_: NodeId = 0 as NodeId;
+    let degradation_: Degradation | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: degradation_ = Degradation.read(reader, beginNested(reader)); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, degradation: degradation_ };
+  },
+  decode(bytes: Uint8Array): BrokerDegradationChanged {
+    return decodeMessage('BrokerDegradationChanged', bytes, (reader) => BrokerDegradationChanged.read(reader, reader.len));
+  },
+};
+
+/** Why the cluster routes around a broker that is alive. */
+export interface Degradation {
+  readonly cause: DegradationCause;
+  /** The symptom has gone, and the broker is waiting out its probation. */
+  readonly isOnProbation: boolean;
+  readonly probationMs: number;
+}
+
+export const Degradation = {
+  write(message: Degradation, writer: Writer): Writer {
+    if (message.cause !== 'unspecified') writer.uint32(8).int32(DegradationCause.toWire(message.cause));
+    if (message.isOnProbation) writer.uint32(16).bool(message.isOnProbation);
+    if (message.probationMs !== 0) writer.uint32(24).uint32(message.probationMs);
+    return writer;
+  },
+  encode(message: Degradation): readonly Uint8Array[] {
+    return [Degradation.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): Degradation {
+    let cause_: DegradationCause = 'unspecified';
+    let isOnProbation_: boolean = false;
+    let probationMs_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: cause_ = DegradationCause.fromWire(reader.int32()); break;
+        case 16: isOnProbation_ = reader.bool(); break;
+        case 24: probationMs_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { cause: cause_, isOnProbation: isOnProbation_, probationMs: probationMs_ };
+  },
+  decode(bytes: Uint8Array): Degradation {
+    return decodeMessage('Degradation', bytes, (reader) => Degradation.read(reader, reader.len));
   },
 };
 

@@ -195,6 +195,11 @@ export interface HeartbeatRequest {
   readonly diskFailing: boolean;
   /** The broker is out of disk space and would reject writes as a leader. */
   readonly diskFull: boolean;
+  /** How long a flush currently takes. Absent if the broker has not flushed recently. */
+  readonly flushMs?: number | undefined;
+  /** Free space on the log disk, including the reserve. */
+  readonly diskFreeBytes: number;
+  readonly diskTotalBytes: number;
 }
 
 export const HeartbeatRequest = {
@@ -206,6 +211,9 @@ export const HeartbeatRequest = {
     if (message.storageStamp !== 0) writeVarint64(writer.uint32(40), 'uint64', message.storageStamp);
     if (message.diskFailing) writer.uint32(48).bool(message.diskFailing);
     if (message.diskFull) writer.uint32(56).bool(message.diskFull);
+    if (message.flushMs !== undefined) writer.uint32(64).uint32(message.flushMs);
+    if (message.diskFreeBytes !== 0) writeVarint64(writer.uint32(72), 'uint64', message.diskFreeBytes);
+    if (message.diskTotalBytes !== 0) writeVarint64(writer.uint32(80), 'uint64', message.diskTotalBytes);
     return writer;
   },
   encode(message: HeartbeatRequest): readonly Uint8Array[] {
@@ -219,6 +227,9 @@ export const HeartbeatRequest = {
     let storageStamp_: number = 0;
     let diskFailing_: boolean = false;
     let diskFull_: boolean = false;
+    let flushMs_: number | undefined = undefined;
+    let diskFreeBytes_: number = 0;
+    let diskTotalBytes_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -229,11 +240,14 @@ export const HeartbeatRequest = {
         case 40: storageStamp_ = readVarint64(reader, 'uint64', 'storage_stamp'); break;
         case 48: diskFailing_ = reader.bool(); break;
         case 56: diskFull_ = reader.bool(); break;
+        case 64: flushMs_ = reader.uint32(); break;
+        case 72: diskFreeBytes_ = readVarint64(reader, 'uint64', 'disk_free_bytes'); break;
+        case 80: diskTotalBytes_ = readVarint64(reader, 'uint64', 'disk_total_bytes'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, revision: revision_, wantsShutdown: wantsShutdown_, storageStamp: storageStamp_, diskFailing: diskFailing_, diskFull: diskFull_ };
+    return { nodeId: nodeId_, brokerEpoch: brokerEpoch_, revision: revision_, wantsShutdown: wantsShutdown_, storageStamp: storageStamp_, diskFailing: diskFailing_, diskFull: diskFull_, flushMs: flushMs_, diskFreeBytes: diskFreeBytes_, diskTotalBytes: diskTotalBytes_ };
   },
   decode(bytes: Uint8Array): HeartbeatRequest {
     return decodeMessage('HeartbeatRequest', bytes, (reader) => HeartbeatRequest.read(reader, reader.len));
