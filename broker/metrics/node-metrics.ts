@@ -10,6 +10,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { usageByTopic } from '../api/admin/log-usage.ts';
 import type { TopicTraffic, TrafficStats } from '../api/traffic.ts';
 import type { MaintenanceCounts } from '../replication/log-maintenance.ts';
+import { addCompactionMetrics } from './compaction-metrics.ts';
 import { addGroupMetrics, type LagPeers } from './group-metrics.ts';
 import type { NodeView } from './node-view.ts';
 import { addProcessMetrics } from './process-metrics.ts';
@@ -45,7 +46,8 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   );
   addReplicationMetrics(registry, node);
   addDiskGauges(registry, node);
-  addMaintenanceCounters(registry, node);
+  addCompactionMetrics(registry, node);
+  addScrubCounters(registry, node);
   registry.gauge(
     'highwater_backup_lag_seconds',
     "How long this broker's copies to remote storage are overdue, by kind: metadata, offsets or compacted.",
@@ -124,11 +126,8 @@ function addDiskGauges(registry: MetricsRegistry, node: NodeView): void {
   );
 }
 
-function addMaintenanceCounters(registry: MetricsRegistry, node: NodeView): void {
+function addScrubCounters(registry: MetricsRegistry, node: NodeView): void {
   const rows: readonly (readonly [name: string, help: string, key: keyof MaintenanceCounts])[] = [
-    ['compaction_passes', 'Compaction passes.', 'compactions'],
-    ['compaction_bytes', 'Bytes processed by compaction.', 'compactedBytes'],
-    ['compaction_records_dropped', 'Records removed by compaction.', 'recordsDropped'],
     ['scrubbed_bytes', 'Bytes re-read by the scrubber to detect corruption.', 'scrubbedBytes'],
     ['corrupt_logs', 'Logs in which the scrubber found corruption.', 'damagesFound'],
   ];

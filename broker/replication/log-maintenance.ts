@@ -1,10 +1,11 @@
 /**
  * Schedules background work on the local logs: retention, compaction and scrubbing for corruption.
  * Leaders and followers run these independently, which is safe because records are removed only
- * below the high watermark. Each task handles one log at a time.
+ * below the high watermark. Retention and scrubbing each handle one log at a time.
  *
  * It also watches the disk space, and has replicas reopened once a full disk has space again.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
@@ -13,6 +14,7 @@ import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
+import { CompactionQueue } from './compaction-queue.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 
 export interface LogMaintenanceOptions {
@@ -32,14 +34,11 @@ export interface LogMaintenanceOptions {
 interface Task {
   /** Must be cheap: it runs for thousands of replicas, most of which have nothing to do. */
   isDue(driver: PartitionDriver): boolean;
-  run(driver: PartitionDriver): Promise<unknown>;
+  run(driver: PartitionDriver): Promise<unknown> | void;
 }
 
 /** Totals since start-up, for metrics. */
 export interface MaintenanceCounts {
-  compactions: number;
-  compactedBytes: number;
-  recordsDropped: number;
   scrubbedBytes: number;
   damagesFound: number;
 }
@@ -59,14 +58,11 @@ const replicasPerSlice = 500;
 
 export class LogMaintenance {
   readonly counts: MaintenanceCounts = {
-    compactions: 0,
-    compactedBytes: 0,
-    recordsDropped: 0,
     scrubbedBytes: 0,
     damagesFound: 0,
   };
+  readonly compaction: CompactionQueue;
   readonly #options: LogMaintenanceOptions;
-  readonly #compactionThrottle: TokenBucket;
   readonly #scrubThrottle: TokenBucket | undefined;
   readonly #unthrottled: TokenBucket;
   readonly #timers = new Set<Timer>();
@@ -83,12 +79,9 @@ export class LogMaintenance {
     // This runs every few seconds for every log, so leave repeated failures to the regular pass.
     run: (driver) => this.#applyRetention(driver, { logRepeats: false }),
   };
-  readonly #compaction: Task = {
-    isDue: (driver) =>
-      driver.state.metadata?.settings.isCompacted !== false &&
-      !driver.isStopped &&
-      this.#options.logs.mayCompact(driver, isFullyReplicated(driver)),
-    run: (driver) => this.#compact(driver),
+  readonly #compactionCheck: Task = {
+    isDue: (driver) => this.compaction.isDue(driver),
+    run: (driver) => this.compaction.offer(driver),
   };
   /** Readers of a corrupt file are stuck, and the regular scrub might reach it only days later. */
   readonly #urgentScrub: Task = {
@@ -105,8 +98,8 @@ export class LogMaintenance {
 
   constructor(options: LogMaintenanceOptions) {
     this.#options = options;
-    const { compactionBytesPerSecond, scrubBytesPerSecond } = options.logs.limits;
-    this.#compactionThrottle = new TokenBucket(options.clock, compactionBytesPerSecond);
+    const { scrubBytesPerSecond } = options.logs.limits;
+    this.compaction = new CompactionQueue(options);
     this.#scrubThrottle =
       scrubBytesPerSecond > 0 ? new TokenBucket(options.clock, scrubBytesPerSecond) : undefined;
     this.#unthrottled = new TokenBucket(options.clock, Number.POSITIVE_INFINITY);
@@ -115,7 +108,10 @@ export class LogMaintenance {
   start(): void {
     const { retentionCheckMs, compactionCheckMs } = this.#options.logs.limits;
     this.#every(retentionCheckMs, () => this.#runTask(this.#retention));
-    this.#every(compactionCheckMs, () => this.#runTask(this.#compaction));
+    this.#every(compactionCheckMs, () => {
+      this.compaction.prune();
+      return this.#runTask(this.#compactionCheck);
+    });
     this.#every(diskCheckMs, () => this.#checkDiskSpace());
     this.#every(healthCheckMs, () => this.#isDiskFull && this.#runTask(this.#diskFullRetention));
     this.#every(healthCheckMs, () => this.#reopenRecovered());
@@ -156,7 +152,7 @@ export class LogMaintenance {
   /** Cancels all tasks. A running one ends after its current read or write. */
   stop(): void {
     this.#isStopped = true;
-    this.#compactionThrottle.close();
+    this.compaction.stop();
     this.#scrubThrottle?.close();
     this.#unthrottled.close();
     for (const timer of this.#timers) timer.cancel();
@@ -269,32 +265,6 @@ export class LogMaintenance {
     return rejection === undefined || rejection === 'DISK_FULL';
   }
 
-  async #compact(driver: PartitionDriver): Promise<void> {
-    const { logs, logger } = this.#options;
-    const { topicId, partition } = driver;
-    const report = await logs.compact(driver, {
-      throttle: this.#compactionThrottle,
-      maxMapBytes: logs.limits.maxCompactionMapBytes,
-      mayDropTombstones: isFullyReplicated(driver),
-    });
-    if (report === undefined || report.kind === 'nothing-due') return;
-    const { kind, passes, bytesBefore, bytesAfter, recordsDropped, damage } = report;
-    this.counts.compactions += passes;
-    this.counts.compactedBytes += bytesBefore;
-    this.counts.recordsDropped += recordsDropped;
-    const details = { topicId, partition, outcome: kind, passes, bytesBefore, bytesAfter };
-    if (kind !== 'damaged' && kind !== 'no-space')
-      return logger.info('log-compacted', 'A log was compacted.', { ...details, recordsDropped });
-    const message =
-      'Cannot compact a log, because it is corrupt or the disk lacks space (see "outcome").';
-    logger.warn('compaction-blocked', message, { ...details, recordsDropped, ...damage });
-    if (damage === undefined) return;
-    // Request a scrub as a reader would. Otherwise every compaction would stop at the same place.
-    driver.log.corruptFiles.record(
-      new HighwaterError('CORRUPT_LOG', damage.reason, { details: damage }),
-    );
-  }
-
   async #scrubCorruptFile(driver: PartitionDriver): Promise<void> {
     const { corruptFiles } = driver.log;
     const path = corruptFiles.take();
@@ -336,13 +306,6 @@ export function hasRepairSource(driver: PartitionDriver): boolean {
     ({ nodeId, isEligible }) =>
       nodeId !== self && isEligible && (isr.includes(nodeId) || elr.includes(nodeId)),
   );
-}
-
-/** True if every replica is in sync and so has all tombstones below the high watermark. */
-function isFullyReplicated(driver: PartitionDriver): boolean {
-  const { metadata } = driver.state;
-  if (metadata?.leader === undefined) return false;
-  return metadata.replicas.every(({ nodeId }) => metadata.isr.includes(nodeId));
 }
 
 function hasFailedLog({ state: { role } }: PartitionDriver): boolean {

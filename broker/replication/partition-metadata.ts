@@ -148,6 +148,10 @@ function makeLogConfig({ name, settings }: TopicImage): LogConfig {
       ? {
           minDirtyRatio: settings.minDirtyRatio,
           minLagMs: settings.minCompactionLagMs,
+          maxLagMs:
+            settings.maxCompactionLagMs < Number.MAX_SAFE_INTEGER
+              ? settings.maxCompactionLagMs
+              : undefined,
           deleteRetentionMs: settings.deleteRetentionMs,
         }
       : undefined,

@@ -64,7 +64,7 @@ export interface LogLimits {
   readonly compactionCheckMs: number;
   /** The compaction rate limit across all logs. */
   readonly compactionBytesPerSecond: number;
-  /** Memory for the offset map of a compaction pass. More keys take more passes. */
+  /** Memory for the offset maps of the running compaction passes. More keys take more passes. */
   readonly maxCompactionMapBytes: number;
   /** The rate at which flushed data is re-read to detect corruption. 0 disables scrubbing. */
   readonly scrubBytesPerSecond: number;
@@ -91,8 +91,8 @@ export const defaultLogLimits: LogLimits = {
   checkpointMs: 5_000,
   retentionCheckMs: 300_000,
   compactionCheckMs: 15_000,
-  compactionBytesPerSecond: 16 * MiB,
-  maxCompactionMapBytes: 8 * MiB,
+  compactionBytesPerSecond: 64 * MiB,
+  maxCompactionMapBytes: 128 * MiB,
   scrubBytesPerSecond: 2 * MiB,
   stalledMs: 10_000,
 };

@@ -198,7 +198,13 @@ export class LogDirectory {
     return log !== undefined && this.#compactor.mayCompact(log, mayDropTombstones);
   }
 
-  /** Compacts a log, or returns undefined if `mayCompact` is false. Call for one log at a time. */
+  /** The bytes of a log that compaction has not reached, including its active segment. */
+  dirtyBytes(key: TopicIdPartition): number {
+    const log = this.#isClosed ? undefined : this.#find(key);
+    return log === undefined ? 0 : this.#compactor.dirtyBytes(log);
+  }
+
+  /** Runs one pass, or returns undefined if `mayCompact` is false. A log's passes must not overlap. */
   async compact(
     key: TopicIdPartition,
     request: CompactionRequest,

@@ -142,6 +142,20 @@ groups:
           severity: warning
         annotations:
           summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs."
+      - alert: HighwaterCompactionBlocked
+        expr: highwater_compaction_blocked_logs > 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A log cannot be compacted, and keeps growing. Look for compaction-blocked in the broker's log."
+      - alert: HighwaterCompactionLagging
+        expr: highwater_compaction_delay_seconds > 10800
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A log has been due for compaction for three hours. Raise cleaner-bytes-per-second or cleaner-memory-bytes."
       - alert: HighwaterTransactionStalled
         expr: max(highwater_transaction_oldest_age_seconds) > 300
         for: 1m

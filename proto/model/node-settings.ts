@@ -203,13 +203,13 @@ const definitions = {
   ),
   'cleaner-bytes-per-second': define(
     bytes(64 * KiB, TiB),
-    16 * MiB,
-    'Rate limit for compaction, across all logs.',
+    64 * MiB,
+    'Rate limit for the reads and writes of compaction, across all logs.',
   ),
   'cleaner-memory-bytes': define(
     bytes(64 * KiB, 1024 * MiB),
-    8 * MiB,
-    'Memory for the key map of a compaction pass, at 24 bytes per key. Logs with more keys take several passes.',
+    128 * MiB,
+    'The most memory that compaction uses for keys, at 20 bytes each. It is allocated only while needed. Logs with more keys take several passes.',
   ),
   'reassignment-bytes-per-second': define(
     bytes(0, TiB),

@@ -28,7 +28,6 @@ import type { OffsetMap } from '../core/offset-map.ts';
 import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
 import { RawRecords, readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
-import { hashKey } from './offset-map-builder.ts';
 import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
 /** The state shared by all filters of one pass. */
@@ -258,7 +257,7 @@ function* selectRecords(
   while (records.next()) {
     if (mayPauseAt(retained.length)) yield;
     const key = records.key();
-    const newest = key === undefined ? undefined : map.get(hashKey(key));
+    const newest = key === undefined ? undefined : map.get(key);
     const offset = header.baseOffset + records.offsetDelta;
     const isKept = shouldRetainRecord(
       { offset, newest, isTombstone: records.isTombstone },

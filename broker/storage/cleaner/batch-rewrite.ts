@@ -6,6 +6,7 @@
  * The base timestamp then holds the time at which the tombstones may be dropped, and the records'
  * timestamp deltas are rebased on it.
  */
+
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import {
@@ -20,6 +21,7 @@ import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/records/varint.ts';
+import type { ByteRange } from '../core/sip-hash.ts';
 import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
 /** The time at which the batch's tombstones may be dropped, if it has been set. */
@@ -175,8 +177,8 @@ export class RawRecords {
     return true;
   }
 
-  key(): Buffer | undefined {
+  key(): ByteRange | undefined {
     if (this.#keyLength < 0) return undefined;
-    return this.bytes.subarray(this.#keyAt, this.#keyAt + this.#keyLength);
+    return { bytes: this.bytes, from: this.#keyAt, to: this.#keyAt + this.#keyLength };
   }
 }

@@ -16,6 +16,9 @@ import {
   type ThrottledScanOptions,
 } from './throttled-scan.ts';
 
+/** Syncing a whole segment at once would delay the flushes that producers are waiting for. */
+const maxUnsyncedBytes = 8 * 1024 * 1024;
+
 /** Adjacent segments to merge into one. */
 export interface SegmentGroup {
   readonly folder: string;
@@ -88,7 +91,14 @@ async function writeCleanedFile(
     await handle.truncate(0);
     const output = new BatchOutput(handle, target.onWritten);
     const filter = new BatchFilter(group.pass, (batch) => output.add(batch));
-    const options = { ...target.options, afterStep: () => output.flush() };
+    let syncedBytes = 0;
+    const afterStep = async (): Promise<void> => {
+      group.throttle.consume(await output.flush());
+      if (output.bytes - syncedBytes < maxUnsyncedBytes) return;
+      syncedBytes = output.bytes;
+      await context.watchdog.watch(handle.sync());
+    };
+    const options = { ...target.options, afterStep };
     const end = await filterAll(group, options, filter);
     if (end !== undefined) {
       await context.fs.remove(target.path);
@@ -156,11 +166,14 @@ class BatchOutput {
     this.#buffered.push(Buffer.from(bytes));
   }
 
-  async flush(): Promise<void> {
-    if (this.#buffered.length === 0) return;
+  /** Writes the buffered batches, and resolves to their size. */
+  async flush(): Promise<number> {
+    const bytes = this.bytes - this.#written;
+    if (bytes === 0) return 0;
     await writeAll(this.#handle, this.#buffered, this.#written);
-    this.#onWritten(this.bytes - this.#written);
+    this.#onWritten(bytes);
     this.#written = this.bytes;
     this.#buffered = [];
+    return bytes;
   }
 }

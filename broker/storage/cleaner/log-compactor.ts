@@ -17,7 +17,6 @@ import {
   planCompaction,
   retentionPeriod,
 } from '../core/compaction-policy.ts';
-import { OffsetMap } from '../core/offset-map.ts';
 import { unpackProducers } from '../core/packed-producers.ts';
 import { ProducerState } from '../core/producer-state.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
@@ -32,11 +31,12 @@ import { unreadableReason } from '../segment/segment-scan.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
 import { failedBeforeSwap, swapIn } from '../segment/segment-swap.ts';
 import { type CompactionPass, earlierHorizon } from './batch-filter.ts';
+import { CompactionDeadlines } from './compaction-deadlines.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
-import { buildOffsetMap } from './offset-map-builder.ts';
+import { buildOffsetMap, createOffsetMap } from './offset-map-builder.ts';
 
 export interface CompactionRequest {
-  /** Limits the bytes read per second. Closing it stops the compaction. */
+  /** Limits the bytes read and written per second. Closing it stops the compaction. */
   readonly throttle: TokenBucket;
   /** Memory for the offset map of one pass. */
   readonly maxMapBytes: number;
@@ -45,9 +45,18 @@ export interface CompactionRequest {
 }
 
 export interface CompactionReport {
-  /** `changed`: segments were truncated or deleted meanwhile, or compaction was turned off. */
-  readonly kind: 'nothing-due' | 'done' | 'stopped' | 'no-space' | 'changed' | 'damaged';
-  readonly passes: number;
+  /**
+   * - `partial`: the keys did not all fit in the map, so another pass is due.
+   * - `changed`: segments were truncated or deleted meanwhile, or compaction was turned off.
+   */
+  readonly kind:
+    | 'nothing-due'
+    | 'done'
+    | 'partial'
+    | 'stopped'
+    | 'no-space'
+    | 'changed'
+    | 'damaged';
   readonly bytesBefore: number;
   readonly bytesAfter: number;
   readonly recordsDropped: number;
@@ -82,32 +91,44 @@ export class LogCompactor {
     const { compaction } = log.config;
     if (compaction === undefined) return false;
     const { cleanedTo, cleanBytes, nextHorizonMs } = this.#progress.get(log);
+    const dirtyFrom = Math.max(cleanedTo, log.logStartOffset);
+    if (this.#progress.deadlines.mayBeOverdue(log, dirtyFrom)) return true;
     const tombstonesAreDue =
       mayDropTombstones && nextHorizonMs >= 0 && nextHorizonMs <= this.#context.expiryTime();
-    const hasDirtySegment = log.activeSegmentBase > Math.max(cleanedTo, log.logStartOffset);
-    const mayBeDirtyEnough = log.bytes - cleanBytes >= compaction.minDirtyRatio * log.bytes;
+    const hasDirtySegment = log.activeSegmentBase > dirtyFrom;
+    const mayBeDirtyEnough =
+      this.#progress.unfinished.has(log) ||
+      log.bytes - cleanBytes >= compaction.minDirtyRatio * log.bytes;
     return tombstonesAreDue || (hasDirtySegment && mayBeDirtyEnough);
   }
 
-  /** Runs passes until none is due or one cannot finish. */
+  dirtyBytes(log: PartitionLog): number {
+    return Math.max(0, log.bytes - this.#progress.get(log).cleanBytes);
+  }
+
+  /** Runs one pass, if one is due. */
   compact(log: PartitionLog, request: CompactionRequest): Promise<CompactionReport> {
     return new Compaction(this.#context, this.#progress, log, request).run();
   }
 }
 
 /**
- * Tracks where each log's next pass starts.
+ * Tracks where each log's next pass starts, and what makes it due early.
  *
  * A batch that cannot be decoded or rewritten may hold any key. While a log has one, its cleaner
  * checkpoint stays put, since tombstones are dropped only below the checkpoint. Further progress is
  * kept in memory, so the next process, which may have the missing codec, tries that batch again.
  */
 class ProgressTracker {
+  readonly deadlines: CompactionDeadlines;
+  /** The logs whose last pass had more keys than fit in its map. */
+  readonly unfinished = new WeakSet<PartitionLog>();
   readonly #context: LogContext;
   readonly #unsaved = new WeakMap<PartitionLog, Progress & { readonly generation: number }>();
 
   constructor(context: LogContext) {
     this.#context = context;
+    this.deadlines = new CompactionDeadlines(context);
   }
 
   get(log: PartitionLog): Progress {
@@ -133,7 +154,7 @@ class ProgressTracker {
   }
 }
 
-/** The passes that serve one compaction request. */
+/** One pass over a log. */
 class Compaction {
   readonly #context: LogContext;
   readonly #progress: ProgressTracker;
@@ -141,10 +162,10 @@ class Compaction {
   readonly #request: CompactionRequest;
   /** As of the request, because its `mayDropTombstones` says nothing about later offsets. */
   readonly #highWatermark: number;
-  readonly #stats = { passes: 0, bytesBefore: 0, bytesAfter: 0, recordsDropped: 0 };
+  readonly #stats = { bytesBefore: 0, bytesAfter: 0, recordsDropped: 0 };
   #damage: CompactionReport['damage'];
-  /** The log's generation when the current pass started. */
-  #generation = 0;
+  /** The log's generation when the pass started. */
+  readonly #generation: number;
 
   constructor(
     context: LogContext,
@@ -157,23 +178,14 @@ class Compaction {
     this.#log = log;
     this.#request = request;
     this.#highWatermark = log.highWatermark;
+    this.#generation = log.generation;
   }
 
   async run(): Promise<CompactionReport> {
     const log = this.#log;
-    let { mayDropTombstones } = this.#request;
-    let kind: Outcome = 'nothing-due';
-    do {
-      this.#generation = log.generation;
-      const outcome = await this.#runPass(mayDropTombstones).catch((error: unknown) =>
-        this.#classifyError(error),
-      );
-      if (outcome === 'nothing-due') break;
-      kind = outcome;
-      // A replica added since the request may have copied records that this pass removed, and needs
-      // their tombstones.
-      mayDropTombstones = false;
-    } while (kind === 'done');
+    let kind = await this.#runPass().catch((error: unknown) => this.#classifyError(error));
+    if (kind === 'partial') this.#progress.unfinished.add(log);
+    if (kind === 'done' || kind === 'nothing-due') this.#progress.unfinished.delete(log);
     // A file truncated during the scan looks corrupt too. The next pass will find real corruption.
     if (kind === 'damaged' && (log.isTruncating || log.generation !== this.#generation)) {
       kind = 'changed';
@@ -184,12 +196,14 @@ class Compaction {
     return { kind, ...this.#stats, damage: this.#damage };
   }
 
-  async #runPass(mayDropTombstones: boolean): Promise<Outcome> {
+  async #runPass(): Promise<Outcome> {
     const { handles, clock, store } = this.#context;
-    const { throttle, maxMapBytes } = this.#request;
+    const { throttle, maxMapBytes, mayDropTombstones } = this.#request;
     const log = this.#log;
+    const dirtyFrom = Math.max(this.#progress.get(log).cleanedTo, log.logStartOffset);
+    const isOverdue = await this.#progress.deadlines.rollIfOverdue(log, dirtyFrom);
     const segments = await log.segments();
-    const plan = throttle.isClosed ? undefined : await this.#plan(segments, mayDropTombstones);
+    const plan = throttle.isClosed ? undefined : await this.#plan(segments, isOverdue);
     if (plan === undefined) return 'nothing-due';
     // Save the high watermark before dropping records. It is the only way to tell that a later
     // truncation removes the records that superseded them.
@@ -199,7 +213,7 @@ class Compaction {
     const checkpoint = store.cleanerCheckpoint(log.key);
     const before = this.#progress.get(log);
     const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
-    const map = new OffsetMap(maxMapBytes);
+    const map = createOffsetMap({ maxBytes: maxMapBytes, maxKeys: plan.end - from });
     const options = { handles, clock, throttle, loadCodecs: true };
     const aborted = log.transactions.abortedBetween(0, plan.end);
     const built = await buildOffsetMap(map, { segments: sealed, from, aborted }, options);
@@ -222,7 +236,7 @@ class Compaction {
     return this.#rewrite(covered, plan, pass, before);
   }
 
-  async #plan(segments: SegmentSet, mayDropTombstones: boolean): Promise<PassPlan | undefined> {
+  async #plan(segments: SegmentSet, isOverdue: boolean): Promise<PassPlan | undefined> {
     const { fs } = this.#context;
     const log = this.#log;
     const { compaction, segmentBytes, retentionMs } = log.config;
@@ -244,7 +258,8 @@ class Compaction {
         flushedTo: log.recoveryPoint.segmentBase,
         cleanedTo,
         nextHorizonMs,
-        mayDropTombstones,
+        ignoresDirtyRatio: isOverdue || this.#progress.unfinished.has(log),
+        mayDropTombstones: this.#request.mayDropTombstones,
         nowMs,
       },
     );
@@ -309,19 +324,18 @@ class Compaction {
     }
     // Tombstones above a stuck batch cannot be dropped, so they must not trigger another pass.
     if (pass.stuckAt >= 0) nextHorizonMs = -1;
-    await log.runOperation(async () => {
-      if (this.#isStale || log.highWatermark < pass.mapEnd) return;
+    return log.runOperation(async () => {
+      if (this.#isStale || log.highWatermark < pass.mapEnd) return 'changed';
       const segments = await log.segments();
       const last = segments.floor(pass.mapEnd - 1);
-      if (last?.kind !== 'sealed' || last.endOffset !== covered.at(-1)?.endOffset) return;
+      if (last?.kind !== 'sealed' || last.endOffset !== covered.at(-1)?.endOffset) return 'changed';
       const cleanBytes = sumBytes(
         segments.sealed().filter(({ baseOffset }) => baseOffset < pass.mapEnd),
       );
       const after = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs, stuckAt: pass.stuckAt };
       await this.#progress.advance(log, before, after);
+      return pass.mapEnd < plan.end ? 'partial' : 'done';
     });
-    this.#stats.passes++;
-    return 'done';
   }
 
   /** Installs a rewritten group. If the log has changed, deletes the file and returns false. */

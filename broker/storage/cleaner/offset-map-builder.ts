@@ -1,9 +1,9 @@
 /** Builds a compaction pass's map from each key in the dirty section to its latest offset. */
 
-import { createHash, randomBytes } from 'node:crypto';
+import { randomFillSync } from 'node:crypto';
 import { isControl } from '../../../proto/records/control-batch.ts';
 import { validateRecords } from '../../../proto/records/open-batch.ts';
-import { keyHashBytes, type OffsetMap } from '../core/offset-map.ts';
+import { OffsetMap, type OffsetMapSize } from '../core/offset-map.ts';
 import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
 import { RawRecords } from './batch-rewrite.ts';
@@ -50,8 +50,12 @@ export async function buildOffsetMap(
     });
     if (fullAt !== undefined) break;
     if (end.kind === 'stopped') return { kind: 'stopped' };
-    if (end.kind === 'bad') {
-      return { kind: 'damaged', path: segment.path, reason: end.reason ?? 'invalid batch' };
+    if (end.kind === 'bad' || end.nextOffset !== segment.endOffset) {
+      return {
+        kind: 'damaged',
+        path: segment.path,
+        reason: end.reason ?? 'unexpected end of file',
+      };
     }
   }
   return { kind: 'built', mapEnd };
@@ -71,18 +75,12 @@ function* putKeys(
     if (mayPauseAt(index)) yield;
     const offset = header.baseOffset + records.offsetDelta;
     const key = offset < from ? undefined : records.key();
-    if (key !== undefined && !map.put(hashKey(key), offset)) return offset;
+    if (key !== undefined && !map.put(key, offset)) return offset;
   }
   return undefined;
 }
 
-/**
- * Without a salt, an attacker could choose keys that cluster in the map and make every lookup
- * linear. Real randomness is safe for simulation, since no result depends on the hash values.
- */
-const salt = randomBytes(16);
-
-/** 128 bits of SHA-256, which makes collisions infeasible. */
-export function hashKey(key: Uint8Array): Buffer {
-  return createHash('sha256').update(salt).update(key).digest().subarray(0, keyHashBytes);
+/** Real randomness is safe for simulation here, since no result depends on the hash values. */
+export function createOffsetMap(size: OffsetMapSize): OffsetMap {
+  return new OffsetMap(size, randomFillSync(new Int32Array(4)));
 }

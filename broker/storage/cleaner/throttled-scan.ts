@@ -11,19 +11,22 @@ import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { HandlePool } from '../segment/handle-pool.ts';
 import {
+  allocateChunk,
   type ScannedBatch,
   type ScanRange,
   type ScanResult,
   scanSegment,
 } from '../segment/segment-scan.ts';
 
-/** A step is limited in time too, because a few bytes can decompress to millions of records. */
-const stepLimits = { maxBytes: 512 * 1024, maxMs: 25 };
+/** The work between pauses is limited in time, because a few bytes can hold millions of records. */
+const sliceLimits = { maxMs: 5 };
+/** The batches of a step are verified without a pause. */
+const maxBatchesPerStep = 4_096;
 
 /** Work that yields wherever it may be suspended. The scan decides whether to suspend it. */
 export type Pausable<Result> = Generator<undefined, Result, undefined>;
 
-/** True once every 1,024 records, which take a few milliseconds to process. */
+/** True once every 1,024 records, which take under a millisecond to process. */
 export function mayPauseAt(recordIndex: number): boolean {
   return recordIndex % 1_024 === 1_023;
 }
@@ -48,16 +51,17 @@ export interface ThrottledScanOptions {
 type Decision = 'continue' | 'stop';
 type Visit = Decision | Pausable<Decision>;
 
-/** Verifies and visits every batch. A batch's bytes stay valid while its visit is suspended. */
+/**
+ * Verifies and visits every batch, one read at a time. A batch's bytes stay valid while its visit is
+ * suspended. The position of a `stopped` result may lie beyond the last batch visited.
+ */
 export async function scanThrottled(
   segment: ScannedSegment,
   options: ThrottledScanOptions,
   visit: (batch: ScannedBatch) => Visit,
 ): Promise<ScanResult> {
-  const { throttle, clock } = options;
-  const unavailable = new Set<CompressionId>();
-  const mustLoad = (codec: CompressionId): boolean =>
-    options.loadCodecs && !isCompressionLoaded(codec) && !unavailable.has(codec);
+  const { throttle } = options;
+  const triedCodecs = new Set<CompressionId>();
   const lease = await options.handles.lease(segment.path, 'write');
   let range: ScanRange = {
     from: 0,
@@ -66,62 +70,64 @@ export async function scanThrottled(
     epoch: -1,
     checkCrc: true,
     stopAtUnreadable: true,
+    singleChunk: allocateChunk(segment.bytes),
   };
   try {
     for (;;) {
-      const step: { visit: Visit; needsCodec?: ScannedBatch } = { visit: 'continue' };
-      let slice: TimeSlice | undefined;
-      const end = await scanSegment(lease.handle, range, (batch) => {
-        if (mustLoad(batch.header.compression)) {
-          step.needsCodec = batch;
-          return 'stop';
-        }
-        slice ??= new TimeSlice(clock, stepLimits);
-        step.visit = runSlice(visit(batch), slice);
-        slice.spend(1, batch.header.byteLength);
-        return step.visit !== 'continue' || slice.isExhausted ? 'stop' : 'continue';
-      });
-      const decision = await finishVisit(step.visit, options);
+      const batches: ScannedBatch[] = [];
+      const end = await scanSegment(lease.handle, range, (batch) =>
+        batches.push(batch) < maxBatchesPerStep ? 'continue' : 'stop',
+      );
+      if (options.loadCodecs) await loadCodecs(batches, triedCodecs);
+      const decision = await runInSlices(visitAll(batches, visit), options);
       await options.afterStep?.();
       await throttle.take(end.position - range.from);
-      if (decision === 'stop' || end.kind === 'bad') return end;
-      if (throttle.isClosed) return { ...end, kind: 'stopped' };
+      if (decision === 'continue' && end.kind === 'bad') return end;
+      if (decision === 'stop' || throttle.isClosed) return { ...end, kind: 'stopped' };
       if (end.kind === 'whole') return end;
-      if (step.needsCodec === undefined) {
-        range = { ...range, from: end.position, nextOffset: end.nextOffset, epoch: end.epoch };
-      } else {
-        // Resume at the same batch. If the codec is not installed, it is visited regardless.
-        const { compression, baseOffset } = step.needsCodec.header;
-        await loadCompression(compressionNames[compression]).catch(() =>
-          unavailable.add(compression),
-        );
-        range = { ...range, from: step.needsCodec.position, nextOffset: baseOffset };
-      }
+      range = { ...range, from: end.position, nextOffset: end.nextOffset, epoch: end.epoch };
     }
   } finally {
     lease.release();
   }
 }
 
-/** Returns the visit's decision, or the suspended visit if the slice runs out first. */
-function runSlice(visit: Visit, slice: TimeSlice): Visit {
-  if (typeof visit === 'string') return visit;
-  for (;;) {
-    const next = visit.next();
-    if (next.done === true) return next.value;
-    if (slice.isExhausted) return visit;
+/** Loads the codecs of the batches. If one is not installed, its batches are visited regardless. */
+async function loadCodecs(
+  batches: readonly ScannedBatch[],
+  tried: Set<CompressionId>,
+): Promise<void> {
+  for (const { header } of batches) {
+    if (isCompressionLoaded(header.compression) || tried.has(header.compression)) continue;
+    tried.add(header.compression);
+    await loadCompression(compressionNames[header.compression]).catch(() => undefined);
   }
 }
 
-/** Resumes a suspended visit slice by slice, and abandons it if the throttle is closed. */
-async function finishVisit(
-  visit: Visit,
+function* visitAll(
+  batches: readonly ScannedBatch[],
+  visit: (batch: ScannedBatch) => Visit,
+): Pausable<Decision> {
+  for (const batch of batches) {
+    if (batch !== batches[0]) yield;
+    const visited = visit(batch);
+    if ((typeof visited === 'string' ? visited : yield* visited) === 'stop') return 'stop';
+  }
+  return 'continue';
+}
+
+/** Runs `work` with a pause after each slice, and abandons it if the throttle is closed. */
+async function runInSlices(
+  work: Pausable<Decision>,
   { clock, throttle }: ThrottledScanOptions,
 ): Promise<Decision> {
-  let rest = visit;
-  while (typeof rest !== 'string') {
+  const slice = new TimeSlice(clock, sliceLimits);
+  for (;;) {
+    const next = work.next();
+    if (next.done === true) return next.value;
+    if (!slice.isExhausted) continue;
     if (!throttle.isClosed) await sleep(clock, 0);
-    rest = throttle.isClosed ? 'stop' : runSlice(rest, new TimeSlice(clock, stepLimits));
+    if (throttle.isClosed) return 'stop';
+    slice.reset();
   }
-  return rest;
 }

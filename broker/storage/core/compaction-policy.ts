@@ -11,6 +11,8 @@ export interface CompactionSettings {
   readonly minDirtyRatio: number;
   /** Records younger than this are not compacted. */
   readonly minLagMs: number;
+  /** A record of this age makes a pass due, whatever the dirty ratio. */
+  readonly maxLagMs?: number | undefined;
   /** How long a tombstone is kept once it is the only record of its key. */
   readonly deleteRetentionMs: number;
   /** Adjacent segments are merged up to this size. */
@@ -35,6 +37,8 @@ export interface CompactionInput {
   readonly cleanedTo: number;
   /** The earliest time at which a tombstone can be dropped, or -1. */
   readonly nextHorizonMs: number;
+  /** A record is older than `maxLagMs`, or the last pass ran out of memory for keys. */
+  readonly ignoresDirtyRatio?: boolean;
   /** True if every replica has the tombstones. */
   readonly mayDropTombstones: boolean;
   readonly nowMs: number;
@@ -56,14 +60,16 @@ export function planCompaction(
   for (const segment of input.segments) {
     if (segment.endOffset > input.highWatermark || segment.endOffset > input.flushedTo) break;
     const isDirty = segment.endOffset > input.cleanedTo;
-    if (isDirty && input.nowMs - segment.largestTimestamp < settings.minLagMs) break;
+    // Without a minimum lag, a timestamp in the future must not hold back the rest of the log.
+    const ageMs = Math.max(0, input.nowMs - segment.largestTimestamp);
+    if (isDirty && ageMs < settings.minLagMs) break;
     last = segment;
     if (isDirty) dirtyBytes += segment.bytes;
     else cleanBytes += segment.bytes;
   }
   if (last === undefined) return undefined;
-  const isDirtyEnough =
-    dirtyBytes > 0 && dirtyBytes >= settings.minDirtyRatio * (dirtyBytes + cleanBytes);
+  const minDirtyRatio = input.ignoresDirtyRatio === true ? 0 : settings.minDirtyRatio;
+  const isDirtyEnough = dirtyBytes > 0 && dirtyBytes >= minDirtyRatio * (dirtyBytes + cleanBytes);
   const tombstonesAreDue =
     input.mayDropTombstones && input.nextHorizonMs >= 0 && input.nextHorizonMs <= input.nowMs;
   // The previous pass may have ended inside a segment that now counts as too young. A pass that

@@ -1,89 +1,75 @@
 /**
- * Maps each key's 128-bit hash to its highest offset, for one compaction pass.
+ * Maps each key to its latest offset, for one compaction pass.
  *
- * This is an open-addressing table with linear probing and a load factor of at most 3/4. A slot
- * holds four hash words and an offset, which is -1 if the slot is free. The table uses at most
- * `maxBytes`, plus half of that again while it grows.
+ * This is an open-addressing table of fixed size with linear probing. One word of a key's hash picks
+ * the first slot to try, and the other three identify the key. The fourth word of a slot is the offset,
+ * relative to the first one that was added, or 0 if the slot is free.
  */
+import { type ByteRange, sipHash } from './sip-hash.ts';
 
-export const keyHashBytes = 16;
-
-const slotBytes = keyHashBytes + 8;
+const slotWords = 4;
+const slotBytes = 4 * slotWords;
 const minSlots = 64;
+const maxLoad = 0.8;
+const maxRelativeOffset = 2 ** 31 - 1;
+
+export interface OffsetMapSize {
+  readonly maxBytes: number;
+  /** An upper bound on the number of keys. A small one saves memory. */
+  readonly maxKeys: number;
+}
 
 export class OffsetMap {
-  readonly #maxSlots: number;
-  #hashes: Uint32Array;
-  #offsets: Float64Array;
+  readonly #slots: Int32Array;
+  readonly #capacity: number;
+  readonly #secret: Int32Array;
+  /** The hash of the key that was last looked up. */
+  readonly #hash = new Int32Array(4);
+  #baseOffset = 0;
   #size = 0;
 
-  /** The slot count is rounded down to a power of two. */
-  constructor(maxBytes: number) {
-    const slots = Math.max(minSlots, Math.floor(maxBytes / slotBytes));
-    this.#maxSlots = 2 ** Math.floor(Math.log2(slots));
-    const initialSlots = Math.min(this.#maxSlots, 1024);
-    this.#hashes = new Uint32Array(initialSlots * 4);
-    this.#offsets = new Float64Array(initialSlots).fill(-1);
+  /** `secret` is four random words. Whoever knows it can make one key supersede another. */
+  constructor({ maxBytes, maxKeys }: OffsetMapSize, secret: Int32Array) {
+    const slots = Math.max(minSlots, Math.min(2 * maxKeys, Math.floor(maxBytes / slotBytes)));
+    this.#slots = new Int32Array(slots * slotWords);
+    this.#capacity = Math.floor(slots * maxLoad);
+    this.#secret = secret;
   }
 
   get size(): number {
     return this.#size;
   }
 
-  /** Returns false, without changing anything, if the key is new and the map is full. */
-  put(hash: Buffer, offset: number): boolean {
-    let slot = this.#find(hash);
-    const before = this.#offsets[slot] ?? -1;
-    if (before >= 0) {
-      if (offset > before) this.#offsets[slot] = offset;
-      return true;
+  /** Adds a record. Offsets must ascend. Returns false, and changes nothing, if it does not fit. */
+  put(key: ByteRange, offset: number): boolean {
+    if (this.#size === 0) this.#baseOffset = offset - 1;
+    if (offset - this.#baseOffset > maxRelativeOffset) return false;
+    const slots = this.#slots;
+    const at = this.#find(key);
+    if (slots[at + 3] === 0) {
+      if (this.#size === this.#capacity) return false;
+      this.#size++;
+      for (let word = 0; word < 3; word++) slots[at + word] = this.#hash[word] ?? 0;
     }
-    if ((this.#size + 1) * 4 > this.#offsets.length * 3) {
-      if (this.#offsets.length >= this.#maxSlots) return false;
-      this.#grow();
-      slot = this.#find(hash);
-    }
-    this.#size++;
-    this.#offsets[slot] = offset;
-    for (let word = 0; word < 4; word++) {
-      this.#hashes[slot * 4 + word] = hash.readUInt32LE(word * 4);
-    }
+    slots[at + 3] = offset - this.#baseOffset;
     return true;
   }
 
-  get(hash: Buffer): number | undefined {
-    const offset = this.#offsets[this.#find(hash)] ?? -1;
-    return offset < 0 ? undefined : offset;
+  get(key: ByteRange): number | undefined {
+    const relative = this.#slots[this.#find(key) + 3] ?? 0;
+    return relative === 0 ? undefined : this.#baseOffset + relative;
   }
 
-  /** The slot of the key, or the free one where it would go. */
-  #find(hash: Buffer): number {
-    const [a, b] = [hash.readUInt32LE(0), hash.readUInt32LE(4)];
-    const [c, d] = [hash.readUInt32LE(8), hash.readUInt32LE(12)];
-    const mask = this.#offsets.length - 1;
-    const hashes = this.#hashes;
-    for (let slot = a & mask; ; slot = (slot + 1) & mask) {
-      if ((this.#offsets[slot] ?? -1) < 0) return slot;
-      const at = slot * 4;
-      const isSame =
-        hashes[at] === a && hashes[at + 1] === b && hashes[at + 2] === c && hashes[at + 3] === d;
-      if (isSame) return slot;
+  /** The position of the key's slot, or of the free one where it would go. */
+  #find(key: ByteRange): number {
+    const slots = this.#slots;
+    const hash = this.#hash;
+    sipHash(this.#secret, key, hash);
+    let at = (((hash[3] ?? 0) >>> 1) % (slots.length / slotWords)) * slotWords;
+    while (slots[at + 3] !== 0) {
+      if (slots[at] === hash[0] && slots[at + 1] === hash[1] && slots[at + 2] === hash[2]) break;
+      at = at + slotWords < slots.length ? at + slotWords : 0;
     }
-  }
-
-  #grow(): void {
-    const { length } = this.#offsets;
-    const [hashes, offsets] = [this.#hashes, this.#offsets];
-    this.#hashes = new Uint32Array(length * 8);
-    this.#offsets = new Float64Array(length * 2).fill(-1);
-    const mask = length * 2 - 1;
-    for (let from = 0; from < length; from++) {
-      const offset = offsets[from] ?? -1;
-      if (offset < 0) continue;
-      let slot = (hashes[from * 4] ?? 0) & mask;
-      while ((this.#offsets[slot] ?? -1) >= 0) slot = (slot + 1) & mask;
-      this.#offsets[slot] = offset;
-      this.#hashes.set(hashes.subarray(from * 4, from * 4 + 4), slot * 4);
-    }
+    return at;
   }
 }

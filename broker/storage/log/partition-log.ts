@@ -847,10 +847,7 @@ export class PartitionLog {
     // Only sealed segments can be deleted.
     if (to === segments.active.endOffset) await this.#writer.roll(segments);
     // A segment that ends at the recovery point may be deleted, so point at the next one instead.
-    const point = metadata.recoveryPoint.offset;
-    if (segments.floor(point)?.baseOffset === point) {
-      metadata.recoveryPoint = { offset: point, segmentBase: point, position: 0 };
-    }
+    this.#moveRecoveryPointToNextSegment(segments);
     // Keep the current active segment even if it is sealed in the meantime: recovery starts in it,
     // and no snapshot covers its producers.
     const removeTo = lower(to, segments.active.baseOffset);
@@ -868,6 +865,13 @@ export class PartitionLog {
     segments.dropBelow(removeTo);
     if (bytes > 0) metadata.bytes = segments.bytes;
     await this.#removeDropped(segments).finally(() => this.markChanged());
+  }
+
+  /** If the recovery point is the end of a sealed segment, expresses it as the start of the next. */
+  #moveRecoveryPointToNextSegment(segments: SegmentSet): void {
+    const point = this.recoveryPoint.offset;
+    if (segments.floor(point)?.baseOffset === point)
+      this.#metadata.recoveryPoint = { offset: point, segmentBase: point, position: 0 };
   }
 
   /**
@@ -1078,6 +1082,25 @@ export class PartitionLog {
     const result = this.#operations.then(operation);
     this.#operations = result.catch(() => undefined);
     return result;
+  }
+
+  /** Seals the active segment without waiting for an append, so that it can be compacted. */
+  roll(): Promise<void> {
+    return this.runOperation(async () => {
+      if (this.#isClosed || this.damage !== undefined) return;
+      await this.#writer.waitForWritten(this.#logEndOffset, 'give-up');
+      if (this.#isTruncating || this.#needsRepair || this.#context.fatalError() !== undefined)
+        return;
+      const segments = await this.segments();
+      await this.#writer.roll(segments);
+      if (segments.active.baseOffset === this.recoveryPoint.segmentBase) return;
+      // The new file marks the end of the sealed one, for the scrubber and the offline tools.
+      const { fs } = this.#context;
+      await (await fs.open(segments.active.path, 'create')).close();
+      await fs.syncDirectory(this.folder);
+      this.#moveRecoveryPointToNextSegment(segments);
+      await this.saveMetadata();
+    });
   }
 
   /** Installs a compacted segment; see `SegmentSet.swap`. Must run inside an operation. */

@@ -125,6 +125,20 @@ export async function newestRecordTime(
   return (await fs.stat(segment.path))?.modifiedMs ?? nowMs;
 }
 
+/** The timestamp of the segment's first batch, but no later than the file's last change or now. */
+export async function oldestRecordTime(
+  fs: FileSystem,
+  segments: SegmentSet,
+  segment: Segment,
+  nowMs: number,
+): Promise<number> {
+  if (segment.bytes === 0) return nowMs;
+  const { firstTimestamp } =
+    segment.kind === 'active' ? segment : await segments.fullIndex(segment);
+  const modifiedMs = (await fs.stat(segment.path))?.modifiedMs ?? nowMs;
+  return Math.min(firstTimestamp < 0 ? nowMs : firstTimestamp, modifiedMs, nowMs);
+}
+
 /** Describes the segments, looking up timestamps only as far as the first unexpired one. */
 export async function describeForRetention(
   fs: FileSystem,

@@ -25,6 +25,11 @@ export interface ScanRange extends BatchExpectation {
   readonly to: number;
   /** Treat an unreadable sector like an invalid batch instead of throwing. */
   readonly stopAtUnreadable?: boolean;
+  /**
+   * Read into this buffer, and stop after the batches of one read, which then stay valid after their
+   * visit. A batch that does not fit gets a buffer of its own.
+   */
+  readonly singleChunk?: Buffer;
 }
 
 /** A valid batch. `position` is relative to the file, and `header.at` to `chunk`. */
@@ -69,7 +74,7 @@ export async function scanSegment(
   range: ScanRange,
   visit: BatchVisitor,
 ): Promise<ScanResult> {
-  let chunk = Buffer.allocUnsafeSlow(Math.max(1, Math.min(chunkBytes, range.to - range.from)));
+  let chunk = range.singleChunk ?? allocateChunk(range.to - range.from);
   let position = range.from;
   /** A lower bound on the size of the next batch. */
   let needed: number = batchHeaderBytes;
@@ -115,10 +120,16 @@ export async function scanSegment(
       needed = header.kind === 'torn' ? header.bytesNeeded : chunkBytes;
       chunk = Buffer.allocUnsafeSlow(Math.max(needed, chunkBytes));
     } else {
+      if (range.singleChunk !== undefined && position < range.to) return end('stopped');
       needed = batchHeaderBytes;
     }
   }
   return end('whole');
+}
+
+/** Allocates the read buffer for scanning `bytes` bytes. */
+export function allocateChunk(bytes: number): Buffer {
+  return Buffer.allocUnsafeSlow(Math.max(1, Math.min(chunkBytes, bytes)));
 }
 
 /** On an unreadable sector, halves the read down to `needed`, which may lie before the sector. */

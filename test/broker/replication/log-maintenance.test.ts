@@ -265,6 +265,7 @@ describe('LogMaintenance', () => {
       .filter(({ fields }) => fields?.['partition'] === 0)
       .map(({ event }) => event);
     expect(new Set(logged)).toEqual(new Set(['compaction-blocked']));
+    expect(maintenance.compaction.backlog()).toMatchObject([{ isBlocked: true }]);
   });
 
   it('keeps a tombstone while any replica is out of sync', async () => {
@@ -296,6 +297,66 @@ describe('LogMaintenance', () => {
     expect(await tombstonesWith([1, 2], 2)).toBe(1);
     expect(await tombstonesWith([1, 2, 3], 3)).toBe(0);
     maintenance.stop();
-    expect(maintenance.counts.compactions).toBeGreaterThan(2);
+    expect(maintenance.compaction.counts.passes).toBeGreaterThan(2);
+  });
+});
+
+describe('compaction of several logs', () => {
+  /** Each batch has `keys` keys of its own. The rate limit makes a log above 8,000 bytes large. */
+  async function setupWithKeys(keys: number) {
+    const world = new LogWorld();
+    const limits = { compactionBytesPerSecond: 1_000, maxCompactionMapBytes: 4_000 };
+    world.limits = { ...limits, compactionCheckMs: 1_000, scrubBytesPerSecond: 0, reserveBytes: 0 };
+    const compaction = { minDirtyRatio: 0, minLagMs: 0, deleteRetentionMs: 1_000 };
+    world.config = { ...world.config, segmentBytes: 300, retentionMs: -1, compaction };
+    const fixture = await setup(world, (at) =>
+      keyedBatch({ baseOffset: at }, [{ key: 'k', value: 'v' }]),
+    );
+    const grow = async (partition: number): Promise<void> => {
+      const log = world.log(partition);
+      for (let count = 0; count < 10; count++) {
+        const baseOffset = log.logEndOffset;
+        const value = 'v'.repeat(3_000 / keys);
+        const records = Array.from({ length: keys }, (_, at) => ({
+          key: `${baseOffset + at}`,
+          value,
+        }));
+        log.append([keyedBatch({ baseOffset }, records)]);
+        await world.settle();
+      }
+      log.setHighWatermark(log.logEndOffset);
+    };
+    const passes = () =>
+      fixture.lines.map(({ fields }) => [fields?.['partition'], fields?.['outcome']]);
+    return { world, maintenance: fixture.maintenance, grow, passes };
+  }
+
+  it('compacts a small log during the pass of a large one, and reports the backlog', async () => {
+    const { world, maintenance, grow, passes } = await setupWithKeys(1);
+    await grow(0);
+    maintenance.start();
+    await world.settle(45_000);
+    expect(passes()).toEqual([[1, 'done']]);
+    const [large, ...others] = maintenance.compaction.backlog();
+    expect([large?.dirtyBytes, others]).toEqual([world.log(0).bytes, []]);
+    expect(large?.delayMs).toBeGreaterThan(40_000);
+    await world.settle(60_000);
+    expect(maintenance.compaction.backlog()).toEqual([]);
+    maintenance.stop();
+  });
+
+  it('alternates between large logs that each need several passes', async () => {
+    const { world, maintenance, grow, passes } = await setupWithKeys(30);
+    await grow(0);
+    await grow(1);
+    maintenance.start();
+    await world.settle(300_000);
+    maintenance.stop();
+    expect(passes()).toEqual([
+      [0, 'partial'],
+      [1, 'partial'],
+      [0, 'done'],
+      [1, 'done'],
+    ]);
   });
 });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
-import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
+import { createOffsetMap } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
 import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
 import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
@@ -15,7 +15,10 @@ function filterBatch(chunk: Buffer, deleteRetentionMs: number) {
   const header = readBatchHeader(chunk, 0);
   if (header.kind !== 'batch') throw new Error('no batch');
   const times = { nowMs, dropTombstonesBelow: 0, deleteRetentionMs };
-  const keys = { map: new OffsetMap(1e3), mapEnd: header.lastOffset + 1 };
+  const keys = {
+    map: createOffsetMap({ maxBytes: 1e3, maxKeys: 0 }),
+    mapEnd: header.lastOffset + 1,
+  };
   const pass = { ...times, ...keys, remembered: new Set<number>(), aborted: noAborts, stuckAt: -1 };
   const emitted: Buffer[] = [];
   const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));

@@ -165,7 +165,7 @@ describe('compaction of a deleted key', () => {
     const slow = world.disk.faults.add(allOf(onOperation('sync'), onPath(/\.cleaned$/)), hang);
     const request = {
       throttle: new TokenBucket(world.clock, 1e9),
-      maxMapBytes: 64 * 24,
+      maxMapBytes: 0,
       mayDropTombstones: true,
     };
     const compacting = world.directory.compact(keyOf(0), request);
@@ -173,13 +173,13 @@ describe('compaction of a deleted key', () => {
     const compaction = { minDirtyRatio: 0, minLagMs: 60_000, deleteRetentionMs: 1000 };
     log.configure({ ...world.config, compaction });
     slow.remove();
-    expect((await world.run(compacting))?.passes).toBe(1);
+    expect((await world.run(compacting))?.kind).toBe('partial');
     await world.settle(1100);
 
     const throttle = new TokenBucket(world.clock, 1000);
     world.clock.after(10_000, () => throttle.close());
     const report = await world.run(world.directory.compact(keyOf(0), { ...request, throttle }));
-    expect(report).toMatchObject({ kind: 'nothing-due', passes: 0 });
+    expect(report).toMatchObject({ kind: 'nothing-due' });
     await world.settle(60_000);
     await compact();
     expect(await readKey('gone')).toEqual([]);
@@ -211,7 +211,7 @@ describe('compaction on disk errors', () => {
       await putMany(20, 2);
       const before = await readWhole(world, log);
       world.disk.faults.add(allOf(onOperation(operation), onPath(/cleaned/)), failWith('ENOSPC'));
-      expect(await compact()).toMatchObject({ kind: 'no-space', passes: 0 });
+      expect(await compact()).toMatchObject({ kind: 'no-space' });
       expect(await leftovers()).toEqual([]);
       expect(await readWhole(world, log)).toEqual(before);
       world.disk.faults.clear();

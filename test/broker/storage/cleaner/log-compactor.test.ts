@@ -202,8 +202,14 @@ describe('log compaction', () => {
       await put(records);
     }
     const before = latestValues(await readAll());
-    const report = await compact({ maxMapBytes: 64 * 24 });
-    expect(report?.passes).toBeGreaterThan(3);
+    // Only the first pass finds the log dirty enough. The others finish its work.
+    log.configure({
+      ...compacted,
+      compaction: { minDirtyRatio: 0.9, minLagMs: 0, deleteRetentionMs: 1 },
+    });
+    let passes = 1;
+    while ((await compact({ maxMapBytes: 0 }))?.kind === 'partial') passes++;
+    expect(passes).toBeGreaterThan(3);
     const after = await readAll();
     expectNoGaps(after);
     expect(latestValues(after)).toEqual(before);
@@ -238,6 +244,78 @@ describe('log compaction', () => {
     expectNoGaps(await readAll());
     expect((await compact())?.kind).toBe('done');
     expectNoGaps(await readAll());
+  });
+});
+
+describe('max.compaction.lag.ms', () => {
+  const maxLagMs = 60_000;
+  const values = async () =>
+    (await readAll()).flatMap(({ records }) => records.map(({ value }) => value));
+
+  beforeEach(() => {
+    const compaction = { minDirtyRatio: 1, minLagMs: 0, maxLagMs, deleteRetentionMs: 1000 };
+    world.config = { ...compacted, segmentBytes: 1e6, compaction };
+    log.configure(world.config);
+  });
+
+  async function overwrite(timestamp = world.clock.wall()): Promise<void> {
+    await put([{ key: 'k', value: 'old', timestamp }]);
+    await put([{ key: 'k', value: 'new', timestamp }]);
+  }
+
+  it.each([
+    ['the current time', undefined],
+    ['a timestamp far in the future', 2 ** 50],
+  ])(
+    'compacts an idle active segment at the deadline when its records have %s',
+    async (_, timestamp) => {
+      for (let round = 0; round < 2; round++) {
+        await overwrite(timestamp);
+        await compact();
+        await world.settle(maxLagMs - 5_000);
+        expect(await compact()).toBeUndefined();
+        await world.settle(5_000);
+        await compact();
+        expect(await values()).toEqual(['new']);
+      }
+      await world.settle(maxLagMs);
+      expect(await compact()).toBeUndefined();
+    },
+  );
+
+  it('keeps the deadline across a restart, and accepts appends after another', async () => {
+    const restart = async () => {
+      await world.stop();
+      await world.start();
+      log = world.log(0);
+    };
+    await overwrite();
+    await world.settle(maxLagMs);
+    await restart();
+    await compact();
+    await restart();
+    await put([{ key: 'other', value: 'later' }]);
+    expect(await values()).toEqual(['new', 'later']);
+  });
+
+  it('rolls once per lag, not at every check, for records with old timestamps', async () => {
+    await overwrite(1);
+    expect((await compact())?.kind).toBe('done');
+    await overwrite(1);
+    expect((await compact())?.kind).toBe('nothing-due');
+    await world.settle(maxLagMs);
+    await compact();
+    expect(await values()).toEqual(['new']);
+  });
+
+  it('leaves overdue records above the high watermark alone', async () => {
+    await overwrite(1);
+    log.setHighWatermark(offset(1));
+    const throttle = new TokenBucket(world.clock, 1e9);
+    await world.run(
+      world.directory.compact(keyOf(0), { throttle, maxMapBytes: 0, mayDropTombstones: true }),
+    );
+    expect(await values()).toEqual(['old', 'new']);
   });
 });
 

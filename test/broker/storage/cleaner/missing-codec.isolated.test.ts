@@ -16,7 +16,7 @@ async function compact(world: LogWorld): Promise<number> {
     isOver = true;
   });
   while (!(await world.time.runUntil(() => isOver, 100))) await vi.dynamicImportSettled();
-  return (await running)?.passes ?? 0;
+  return Number((await running)?.kind === 'done');
 }
 
 describe('compaction with a missing compression codec', () => {

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
-import { buildOffsetMap } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
+import {
+  buildOffsetMap,
+  createOffsetMap,
+} from '../../../../broker/storage/cleaner/offset-map-builder.ts';
 import { scanThrottled } from '../../../../broker/storage/cleaner/throttled-scan.ts';
-import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
 import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
@@ -37,7 +39,7 @@ async function buildMapSlowly(onPause: (throttle: TokenBucket) => void) {
   const throttle = new TokenBucket(clock, 1e9);
   const segment = { path: '/0.log', bytes: batch.length, baseOffset: 0, endOffset: 3_500 };
   const options = { handles, clock, throttle, loadCodecs: true };
-  const map = new OffsetMap(1e6);
+  const map = createOffsetMap({ maxBytes: 1e6, maxKeys: 3_000 });
   const built = await buildOffsetMap(
     map,
     { segments: [segment], from: 0, aborted: noAborts },
@@ -55,19 +57,24 @@ describe('throttled segment scan', () => {
     await writeAll((await handles.lease('/0.log', 'create')).handle, batches, 0);
     const segment = { path: '/0.log', bytes: Buffer.concat(batches).length, baseOffset: 0 };
     let nowMs = 0;
-    const clock = { ...nodeClock, now: () => nowMs };
-    const throttle = new TokenBucket(clock, 1e9);
     const visited: number[] = [];
-    const steps: number[][] = [];
-    const afterStep = () => Promise.resolve(void steps.push(visited.splice(0)));
-    const options = { handles, clock, throttle, loadCodecs: true, afterStep };
+    const slices: number[][] = [];
+    const clock: Clock = {
+      ...nodeClock,
+      now: () => nowMs,
+      after(ms, callback) {
+        slices.push(visited.splice(0));
+        return nodeClock.after(ms, callback);
+      },
+    };
+    const options = { handles, clock, throttle: new TokenBucket(clock, 1e9), loadCodecs: true };
     const end = await scanThrottled(segment, options, ({ header }) => {
-      nowMs += 15;
+      nowMs += 3;
       visited.push(header.baseOffset);
       return 'continue';
     });
     expect(end.kind).toBe('whole');
-    expect(steps).toEqual([[0, 1], [2, 3], [4]]);
+    expect([...slices, visited]).toEqual([[0, 1], [2, 3], [4]]);
   });
 
   it('pauses within a large batch while mapping, filtering and rewriting it', async () => {

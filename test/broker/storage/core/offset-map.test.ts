@@ -1,39 +1,32 @@
-import { createHash } from 'node:crypto';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
 
-const hashOf = (key: string): Buffer => createHash('sha256').update(key).digest().subarray(0, 16);
+const secret = Int32Array.of(1, 2, 3, 4);
+const keyOf = (text: string) => ({ bytes: Buffer.from(text), from: 0, to: text.length });
 
 describe('OffsetMap', () => {
-  it('behaves like a plain map until it is full', () => {
-    const puts = fc.array(fc.tuple(fc.integer({ min: 0, max: 3000 }), fc.nat(1e9)), {
-      maxLength: 4000,
-    });
+  it('behaves like a plain map with room for one key per 20 bytes', () => {
+    const keys = fc.array(fc.nat(300).map(String), { minLength: 300, maxLength: 400 });
     fc.assert(
-      fc.property(puts, (list) => {
-        const map = new OffsetMap(2048 * 24);
-        const model = new Map<number, number>();
-        for (const [key, offset] of list) {
-          const isTaken = map.put(hashOf(`k${key}`), offset);
-          if (isTaken) model.set(key, Math.max(model.get(key) ?? -1, offset));
-          else expect(model.size).toBe(1536);
+      fc.property(keys, fc.constantFrom(0, 2 ** 52), (list, baseOffset) => {
+        const map = new OffsetMap({ maxBytes: 100 * 20, maxKeys: list.length }, secret);
+        const model = new Map<string, number>();
+        for (const [at, key] of list.entries()) {
+          const fits = model.has(key) || model.size < 100;
+          expect(map.put(keyOf(key), baseOffset + at)).toBe(fits);
+          if (fits) model.set(key, baseOffset + at);
         }
-        expect(map.size).toBe(model.size);
-        for (const [key, offset] of model) expect(map.get(hashOf(`k${key}`))).toBe(offset);
-        expect(map.get(hashOf('never put'))).toBeUndefined();
+        expect(list.map((key) => map.get(keyOf(key)))).toEqual(list.map((key) => model.get(key)));
       }),
-      { numRuns: 20 },
+      { numRuns: 10 },
     );
   });
 
-  it('distinguishes hashes that differ only in the last byte', () => {
-    const map = new OffsetMap(64 * 24);
-    const item = Buffer.alloc(16, 7);
-    const other = Buffer.from(item);
-    other[15] = 8;
-    map.put(item, 1);
-    map.put(other, 2);
-    expect([map.get(item), map.get(other)]).toEqual([1, 2]);
+  it('counts as full when an offset is too far from the first to be stored', () => {
+    const map = new OffsetMap({ maxBytes: 1e4, maxKeys: 2 }, secret);
+    const offsets = [0, 2 ** 31 - 2, 2 ** 31 - 1];
+    expect(offsets.map((offset) => map.put(keyOf(''), offset))).toEqual([true, true, false]);
+    expect(map.get(keyOf(''))).toBe(2 ** 31 - 2);
   });
 });

@@ -142,6 +142,8 @@ export class RandomizedLogRun implements LogRun {
   async #compact(partition: number, log: PartitionLog, model: LogModel): Promise<void> {
     model.noteStored(log);
     model.isCompacted = true;
+    // As for max.compaction.lag.ms. A crash may interrupt it.
+    if (this.random.below(3) === 0) log.roll().catch(() => undefined);
     const running = beginCompaction(this.world, this.random, partition);
     if (this.random.below(3) === 0) {
       running.catch(() => undefined);
@@ -158,8 +160,8 @@ export class RandomizedLogRun implements LogRun {
         await this.world.settle(this.random.below(10) / 10);
       }
     }
-    const { kind, passes = 0 } = (await this.world.run(running)) ?? {};
-    this.count(passes > 1 ? 'compaction in passes' : `compaction ${kind}`);
+    const { kind } = (await this.world.run(running)) ?? {};
+    this.count(`compaction ${kind}`);
     model.noteStored(log);
     model.checkTable(await readWhole(this.world, log));
   }

@@ -27,7 +27,7 @@ export function expectReached(reached: ReadonlyMap<string, number>): void {
     'crash during truncation',
     'recreated',
     'compaction done',
-    'compaction in passes',
+    'compaction partial',
     'crash during compaction',
     'short write',
     'flush failed',
