@@ -135,11 +135,13 @@ export function topicLogConfig(topic: TopicImage | undefined): LogConfig {
 }
 
 function makeLogConfig({ name, settings }: TopicImage): LogConfig {
+  const hasMaxLag = settings.compacts && settings.maxCompactionLagMs < Number.MAX_SAFE_INTEGER;
+  const maxLagMs = hasMaxLag ? settings.maxCompactionLagMs : undefined;
   return {
     mayUseReserve: name === transactionsTopic,
     flush: settings.flush,
     segmentBytes: settings.segmentBytes,
-    segmentMs: settings.segmentMs,
+    segmentMs: Math.min(settings.segmentMs, maxLagMs ?? Infinity),
     retentionMs: (settings.deletes ? settings.localRetentionMs : undefined) ?? -1,
     retentionBytes: (settings.deletes ? settings.localRetentionBytes : undefined) ?? -1,
     isTiered: settings.isTiered,
@@ -148,10 +150,7 @@ function makeLogConfig({ name, settings }: TopicImage): LogConfig {
       ? {
           minDirtyRatio: settings.minDirtyRatio,
           minLagMs: settings.minCompactionLagMs,
-          maxLagMs:
-            settings.maxCompactionLagMs < Number.MAX_SAFE_INTEGER
-              ? settings.maxCompactionLagMs
-              : undefined,
+          maxLagMs,
           deleteRetentionMs: settings.deleteRetentionMs,
         }
       : undefined,
