@@ -400,6 +400,7 @@ function drawCompacted(random: SeededRandom, brokers: number): CompactedPlan | u
         'cleanup.policy': 'compact',
         'segment.bytes': '4096',
         'min.cleanable.dirty.ratio': '0.1',
+        'max.compaction.lag.ms': '1000',
       },
     },
     writer: {
