@@ -65,6 +65,7 @@ export type {
   LaggingReplica,
   ReassignmentInfo,
   RemovalProgress,
+  SpreadOptions,
 } from './admin/reassignments.ts';
 export type {
   BrokerDetails,

@@ -1,3 +1,4 @@
+import type { RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import type { UncheckedAcl } from '../../proto/model/acls.ts';
 import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
@@ -31,6 +32,8 @@ export interface ControllerGateway {
 export interface VoterLiveness {
   readonly responsive: readonly NodeId[];
   readonly unresponsive: readonly NodeId[];
+  /** What that controller is doing about the replicas of fenced brokers. */
+  readonly repairs: readonly RepairStatus[];
 }
 
 export interface ControllerWait {

@@ -1,4 +1,6 @@
 /** Wires up the broker role: cluster membership, replication and the client services. */
+
+import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { ClusterId, IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
@@ -242,6 +244,7 @@ export class BrokerRole {
     this.#shareLeaders = api.shareLeaders;
     metadata.watch(() => api.shareLeaders.onMetadataChanged());
     serveForwarded(api, calls, clock);
+    calls.handle(brokerMethods.measureDisk, () => Promise.resolve(api.admin.measureDisk()));
     calls.listen();
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
     server.sharePort(

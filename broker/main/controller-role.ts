@@ -23,6 +23,7 @@ import { ClusterMonitor, probeBroker } from '../../controller/state/cluster-moni
 import { DecisionQueue } from '../../controller/state/decision-queue.ts';
 import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import { quorumMetadataLog } from '../../controller/state/quorum-metadata-log.ts';
+import { RepairMonitor } from '../../controller/state/repair-monitor.ts';
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
@@ -52,11 +53,13 @@ export interface ControllerRoleOptions {
   readonly directory: DataDirectory;
   readonly sessionMs: number;
   readonly electionMs: number;
+  readonly autoRepairAfterMs: number;
   onFailure(error: unknown): void;
 }
 
 export class ControllerRole {
   readonly quorum: Quorum;
+  readonly repairs: RepairMonitor;
   readonly #monitor: ClusterMonitor;
   readonly #state: MetadataStateMachine;
   readonly #journal: EventJournal;
@@ -71,6 +74,7 @@ export class ControllerRole {
     logQuorumProblems(options, role.quorum);
     role.quorum.start();
     role.#monitor.start();
+    role.repairs.start();
     role.#journalFollower.start();
     role.#reachability.start();
     return role;
@@ -100,6 +104,14 @@ export class ControllerRole {
     this.#state = state;
     this.#journal = journal;
     this.#clock = clock;
+    const shared = { nodeId, quorum, journal, endpoint, clock, logger };
+    this.repairs = new RepairMonitor({
+      ...shared,
+      queue,
+      stateMachine: state,
+      afterMs: options.autoRepairAfterMs,
+      avoided: monitor.maintenance.transfers,
+    });
 
     const connectedNodes = this.#serveControlRequests(options, queue);
     endpoint.watch({
@@ -109,7 +121,6 @@ export class ControllerRole {
     const publisher = new MetadataPublisher(state, logger, runtime.metadataHistoryBytes);
     publisher.serve(endpoint);
     whenRemoved(quorum, voterId(nodeId, storageId), () => publisher.disconnectSubscribers());
-    const shared = { nodeId, quorum, journal, endpoint, clock, logger };
     this.#journalFollower = new JournalFollower(shared);
     this.#reachability = new ReachabilityMonitor({
       ...shared,
@@ -167,6 +178,7 @@ export class ControllerRole {
   /** Stops immediately. If this was the active controller, the others elect a new one. */
   close(): void {
     this.#monitor.close();
+    this.repairs.close();
     this.#journalFollower.close();
     this.#reachability.close();
     this.#journal.wakeWaiters();
@@ -204,6 +216,7 @@ export class ControllerRole {
       stateMachine: state,
       queue,
       monitor,
+      repairs: this.repairs,
       clock,
       sessionMs,
       electionMs,

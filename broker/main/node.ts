@@ -242,6 +242,7 @@ class NodeLifecycle {
       quorum,
       sessionMs,
       electionMs,
+      autoRepairAfterMs: this.#config.autoRepairAfterMs,
       onFailure: this.#fail,
     });
   }

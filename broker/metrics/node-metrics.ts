@@ -29,6 +29,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
     Number(node.isReady()),
   );
   addQuorumGauges(registry, node);
+  addRepairGauge(registry, node);
   registry.gauge(
     'highwater_certificate_expiry_timestamp_seconds',
     "Earliest expiry in the node's certificate chain, as a Unix timestamp. Absent without TLS.",
@@ -110,6 +111,19 @@ function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
     'highwater_voters_unresponsive',
     'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',
     () => node.unresponsiveVoters(5_000),
+  );
+}
+
+function addRepairGauge(registry: MetricsRegistry, node: NodeView): void {
+  registry.gauge(
+    'highwater_repair_replicas',
+    'Replicas on fenced brokers, by the state of their automatic repair: waiting, rebuilding or blocked. Reported by the active controller.',
+    () => {
+      const counts = new Map(['waiting', 'rebuilding', 'blocked'].map((state) => [state, 0]));
+      for (const { state, replicas } of node.repairs())
+        counts.set(state, (counts.get(state) ?? 0) + replicas);
+      return [...counts].map(([state, replicas]) => [{ state }, replicas]);
+    },
   );
 }
 

@@ -1,4 +1,6 @@
 /** Read-only access to a running node, for its metrics and its web console. */
+
+import type { RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -57,6 +59,7 @@ interface ObservedController {
       readonly isActive: boolean;
     };
   };
+  readonly repairs: { describe(): readonly RepairStatus[] };
   unresponsiveVoters(forMs: number): number;
 }
 
@@ -97,6 +100,8 @@ export interface NodeView {
   backupLags(): readonly (readonly [kind: string, lagMs: number])[];
   isReady(): boolean;
   isActiveController(): boolean;
+  /** Empty except on the active controller. */
+  repairs(): readonly RepairStatus[];
   /** Counts voters that have been silent for `forMs`. Always 0 except on the quorum leader. */
   unresponsiveVoters(forMs: number): number;
   /** Whether the node is in contact with the controllers and receives metadata updates. */
@@ -144,6 +149,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     backupLags: () => broker?.backupLags() ?? [],
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,
+    repairs: () => controller?.repairs.describe() ?? [],
     unresponsiveVoters: (forMs) => controller?.unresponsiveVoters(forMs) ?? 0,
     isInTouch: () => (broker ?? controller)?.isInTouch ?? false,
     certificateExpiresMs: () => certificates?.current.expiresMs,

@@ -69,6 +69,11 @@ export class DiskSpace {
     return Math.max(0, this.#free - this.#reservedBytes);
   }
 
+  /** The bytes that can be written before appends are rejected. */
+  get spareBytes(): number {
+    return this.isOutOfSpace ? 0 : Math.max(0, this.freeBytes - this.#disk.reserveBytes);
+  }
+
   /** Whether `bytes` can be written without touching the reserve. */
   hasSpace(bytes: number): boolean {
     this.#refresh();

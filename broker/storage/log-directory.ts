@@ -70,7 +70,7 @@ export class LogDirectory {
 
   get space(): Pick<
     DiskSpace,
-    'freeBytes' | 'totalBytes' | 'isOutOfSpace' | 'isFullDespiteFreeBytes'
+    'freeBytes' | 'totalBytes' | 'isOutOfSpace' | 'spareBytes' | 'isFullDespiteFreeBytes'
   > {
     return this.#context.space;
   }

@@ -32,6 +32,7 @@ import {
   listReassignments,
   type ReassignmentInfo,
   type RemovalProgress,
+  type SpreadOptions,
 } from './reassignments.ts';
 import {
   type BrokerDetails,
@@ -160,11 +161,11 @@ export interface Admin extends QueueAdmin {
   /** Lists the reassignments in progress, and what blocks them. */
   listReassignments(options?: RequestOptions): Promise<readonly ReassignmentInfo[]>;
   /**
-   * Plans the reassignments that would balance replicas and preferred leaders across the active
-   * brokers, assuming that running reassignments complete. Changes nothing. To apply a move, call
+   * Plans the reassignments that would balance replicas, bytes and preferred leaders across the
+   * active brokers, assuming that running ones complete. Changes nothing. To apply a move, call
    * {@link Admin.reassignPartition} with its `to`, and pass its `from` as `expectedReplicas`.
    */
-  planSpread(options?: RequestOptions): Promise<SpreadPlan>;
+  planSpread(options?: SpreadOptions): Promise<SpreadPlan>;
   /** Lists the partitions whose replica on a broker is not in sync. */
   laggingReplicas(node: number, options?: RequestOptions): Promise<readonly LaggingReplica[]>;
   /** Adds a node to the controller quorum. Resolves once it has caught up and is a voter. */

@@ -1,6 +1,6 @@
 /** Judges the health of a cluster. Only metadata that the quorum has just confirmed counts. */
 
-import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { adminService, type RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateOptions } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
@@ -29,6 +29,8 @@ export interface ClusterHealth {
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
   /** One sentence per problem. Empty if the cluster is healthy. */
   readonly problems: readonly string[];
+  /** Findings that do not affect the status: the state of automatic repair, and empty brokers. */
+  readonly notes: readonly string[];
   /** The voters and learners. None is marked active if the status is `unknown`. */
   readonly voters: readonly VoterHealth[];
   /** The cluster's description, which may be out of date if the status is `unknown`. */
@@ -79,8 +81,9 @@ export async function checkHealth(
     ...brokers.flat(),
     ...voters.flatMap(voterProblems),
   ];
-  if (outages.length > 0) return { status: 'unavailable', problems, voters, cluster };
-  return { status: problems.length > 0 ? 'degraded' : 'healthy', problems, voters, cluster };
+  const notes = [...quorum.repairs.map(describeRepair), ...emptyBrokerNotes(cluster)];
+  if (outages.length > 0) return { status: 'unavailable', problems, notes, voters, cluster };
+  return { status: problems.length > 0 ? 'degraded' : 'healthy', problems, notes, voters, cluster };
 }
 
 function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {
@@ -90,9 +93,28 @@ function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {
     problems: [
       `The controller quorum did not respond within ${timeoutMs} ms. It needs ${Math.floor(nodes.length / 2) + 1} of the voters (${nodes.join(', ')}) to be up and connected.`,
     ],
+    notes: [],
     voters: cluster.voters.map((voter) => ({ ...voter, isActive: false, status: 'unknown' })),
     cluster,
   };
+}
+
+function describeRepair({ nodeId, replicas, state, reason }: RepairStatus): string {
+  const subject = `${replicas} ${replicas === 1 ? 'replica' : 'replicas'} of broker ${nodeId}`;
+  if (state === 'rebuilding') return `Rebuilding ${subject} on other brokers.`;
+  return `${state === 'blocked' ? 'Cannot rebuild' : 'Not rebuilding'} ${subject}: ${reason}.`;
+}
+
+function emptyBrokerNotes({ brokers }: ClusterInfo): string[] {
+  const hasSurplus = brokers.some(({ state, replicas }) => state === 'active' && replicas > 1);
+  return brokers.flatMap(({ nodeId, state, replicas }) => {
+    if (replicas > 0) return [];
+    const finding = `Broker ${nodeId} has no replicas.`;
+    if (state === 'fenced')
+      return [`${finding} If it is gone for good, run "highwater cluster remove ${nodeId}".`];
+    if (state !== 'active' || !hasSurplus) return [];
+    return [`${finding} Run "highwater cluster spread" to give it a share.`];
+  });
 }
 
 function partitionProblems(count: number, condition: string): string[] {

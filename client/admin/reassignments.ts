@@ -4,7 +4,7 @@
  * metadata.
  */
 
-import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
+import { adminService, type TopicLogs } from '../../proto/generated/highwater/v1/admin.ts';
 import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -24,6 +24,7 @@ import {
 } from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';
+import { fetchLogReports } from './statistics.ts';
 
 /** The progress of {@link Admin.drainBroker}. */
 export interface DrainProgress {
@@ -67,6 +68,16 @@ export interface ReassignmentInfo extends TopicPartition {
 export interface LaggingReplica extends TopicPartition {
   /** The node that the replica copies from. Without one, it cannot catch up. */
   readonly leader: number | undefined;
+}
+
+/** Options for {@link Admin.planSpread}. */
+export interface SpreadOptions extends RequestOptions {
+  /**
+   * Balances only the numbers of replicas and preferred leaders.
+   *
+   * @defaultValue false
+   */
+  readonly ignoreSizes?: boolean;
 }
 
 const diskQueryTimeoutMs = 1_000;
@@ -116,10 +127,11 @@ export function isBlocked(reassignment: ReassignmentInfo): boolean {
  */
 export async function fetchSpreadPlan(
   context: AdminContext,
-  options?: RequestOptions,
+  options?: SpreadOptions,
 ): Promise<SpreadPlan> {
   const view = await fetchView(context, options);
-  const plan = planSpread(toPlannerInput(view, hasOrExpectsLeader));
+  const reports = await fetchLogReports(context, options);
+  const plan = planSpread(toPlannerInput(view, hasOrExpectsLeader, reports), options?.ignoreSizes);
   const allHaveLeaders = sortedTopics(view).every(({ partitions }) =>
     partitions.every(hasOrExpectsLeader),
   );
@@ -132,7 +144,11 @@ export async function fetchSpreadPlan(
   return { ...plan, leaderless };
 }
 
-function toPlannerInput(view: ClusterView, hasSource: typeof hasOrExpectsLeader): DescribedCluster {
+function toPlannerInput(
+  view: ClusterView,
+  hasSource: typeof hasOrExpectsLeader,
+  reports?: Awaited<ReturnType<typeof fetchLogReports>>,
+): DescribedCluster {
   return {
     brokers: [...view.brokers.values()]
       .toSorted((a, b) => a.nodeId - b.nodeId)
@@ -142,15 +158,26 @@ function toPlannerInput(view: ClusterView, hasSource: typeof hasOrExpectsLeader)
         machine,
         isServing: !fenced && !draining,
       })),
-    topics: sortedTopics(view).map(({ name, partitions }) =>
-      partitions.map((partition) => ({
+    topics: sortedTopics(view).map(({ topicId, name, partitions }) => {
+      const sizes = largestSizes(reports?.get(topicId)?.values() ?? []);
+      return partitions.map((partition) => ({
         topic: name,
         partition: partition.partition,
         replicas: targetReplicas(partition),
         canMove: hasSource(partition) && !isReassigning(partition),
-      })),
-    ),
+        bytes: sizes.get(partition.partition),
+      }));
+    }),
   };
+}
+
+/** The size of each partition's largest replica. Unlike the leader's, it outlasts an election. */
+function largestSizes(reports: Iterable<TopicLogs>): ReadonlyMap<number, number> {
+  const sizes = new Map<number, number>();
+  for (const { logs } of reports)
+    for (const { partition, sizeBytes } of logs)
+      sizes.set(partition, Math.max(sizeBytes, sizes.get(partition) ?? 0));
+  return sizes;
 }
 
 /**

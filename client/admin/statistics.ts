@@ -113,10 +113,23 @@ export async function fetchTopicStats(
     { topic: true, timeoutMs: true, signal: true },
     'topicStats',
   );
-  const { calls, metadata } = context;
   const { topic, signal, timeoutMs = statsTimeoutMs } = options;
   if (topic !== undefined) await awaitTopic(context, topic, { signal, timeoutMs });
-  const { brokers, topicsById } = metadata.view;
+  const { topicsById } = context.metadata.view;
+  const reports = await fetchLogReports(context, options);
+  return [...topicsById.values()]
+    .filter(({ name }) => topic === undefined || name === topic)
+    .sort((a, b) => (a.name < b.name ? -1 : 1))
+    .map((view) => combineReports(view, reports.get(view.topicId) ?? new Map()));
+}
+
+/** Asks every unfenced broker about its replicas. Returns the responses by topic and broker. */
+export async function fetchLogReports(
+  { calls, metadata }: Pick<ClientContext, 'calls' | 'metadata'>,
+  options: TopicStatsOptions = {},
+): Promise<ReadonlyMap<TopicId, ReadonlyMap<number, TopicLogs>>> {
+  const { topic, timeoutMs = statsTimeoutMs } = options;
+  const { brokers } = metadata.view;
   const reports = new Map<TopicId, Map<number, TopicLogs>>();
   const queries = [...brokers.values()]
     .filter(({ fenced }) => !fenced)
@@ -132,10 +145,7 @@ export async function fetchTopicStats(
       }
     });
   await Promise.all(queries);
-  return [...topicsById.values()]
-    .filter(({ name }) => topic === undefined || name === topic)
-    .sort((a, b) => (a.name < b.name ? -1 : 1))
-    .map((view) => combineReports(view, reports.get(view.topicId) ?? new Map()));
+  return reports;
 }
 
 /** Turns a broker's failure to report into undefined. Denials and cancellations still throw. */

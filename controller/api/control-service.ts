@@ -38,6 +38,7 @@ import { decideProducerIds } from '../state/core/cluster.ts';
 import type { EventDraft } from '../state/core/decision.ts';
 import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
 import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
+import type { RepairMonitor } from '../state/repair-monitor.ts';
 import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
 import type { ConnectedNodes } from './connections.ts';
 import type { VoterChanges } from './voter-changes.ts';
@@ -49,6 +50,7 @@ export interface ControlServiceOptions {
   readonly stateMachine: MetadataStateMachine;
   readonly queue: DecisionQueue;
   readonly monitor: ClusterMonitor;
+  readonly repairs: RepairMonitor;
   readonly clock: Clock;
   readonly sessionMs: number;
   readonly electionMs: number;
@@ -112,18 +114,18 @@ function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
 
 /** Returns the latest committed revision by a linearizable read (rule B4.14). */
 async function readCommitted(
-  { quorum, stateMachine, electionMs }: ControlServiceOptions,
+  { quorum, stateMachine, repairs, electionMs }: ControlServiceOptions,
   withVoters: boolean,
 ) {
   await quorum.readIndex();
   const { revision } = stateMachine.image;
-  if (!withVoters) return { revision, responsive: [], unresponsive: [] };
+  if (!withVoters) return { revision, responsive: [], unresponsive: [], repairs: [] };
   const { status } = quorum;
   const unresponsive = unresponsiveVoters(status, electionMs);
   const responsive = status.voters
     .map(({ nodeId }) => nodeId)
     .filter((node) => !unresponsive.includes(node));
-  return { revision, responsive, unresponsive };
+  return { revision, responsive, unresponsive, repairs: repairs.describe() };
 }
 
 async function register({ queue, monitor }: ControlServiceOptions, request: RegisterBrokerRequest) {

@@ -78,6 +78,8 @@ export const brokerMethods = defineMethods('forward', {
   // To the leader of a share partition. Both create it if it has no state.
   describeShare: [25, queue.DescribeShareRequest, queue.DescribeShareResponse],
   resetShare: [26, queue.ResetShareRequest, queue.ShareChanged],
+  // From the active controller to any broker.
+  measureDisk: [40, control.MeasureDiskRequest, control.MeasureDiskResponse],
 });
 
 /** Served by every node, for the web console and the metrics of its peers. */

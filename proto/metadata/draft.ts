@@ -179,6 +179,7 @@ function compact(state: PartitionState): PartitionState {
     successor: state.successor,
     electionCause: state.electionCause,
     formerReplicas: internNodeList(state.formerReplicas),
+    isRepair: state.isRepair,
   };
 }
 

@@ -216,6 +216,11 @@ const definitions = {
     64 * MiB,
     'Rate limit for sending existing records to replicas added by a reassignment. 0 means no limit.',
   ),
+  'auto-repair-after-ms': define(
+    ms(0, 30 * dayMs),
+    900_000,
+    'How long a broker may be down before its replicas are rebuilt on other brokers. 0 disables automatic repair. Set the same value on every controller.',
+  ),
   'scrub-bytes-per-second': define(
     bytes(0, TiB),
     2 * MiB,
@@ -433,6 +438,7 @@ function toConfig(text: (name: SettingName) => string) {
     cleanerBytesPerSecond: number('cleaner-bytes-per-second'),
     cleanerMemoryBytes: number('cleaner-memory-bytes'),
     reassignmentBytesPerSecond: number('reassignment-bytes-per-second'),
+    autoRepairAfterMs: number('auto-repair-after-ms'),
     scrubBytesPerSecond: number('scrub-bytes-per-second'),
     remoteStorage:
       text('remote-storage') === ''

@@ -29,6 +29,10 @@ export const clusterGoals: readonly string[] = [
   'semi-sync member outside the in-sync set',
   'semi-sync members settled',
   'reassignment-started',
+  // Automatic repair.
+  'repair checked',
+  'repair-blocked',
+  'repair-ended all replicas of the broker are now on other brokers',
   // Brokers and controllers.
   'broker-fenced',
   'broker-stopping no heartbeat within the session timeout',

@@ -342,6 +342,16 @@ export class AdminApi {
     return { ...diskUsage(this.#storage()), path, topics };
   }
 
+  /** Reports replica sizes and usable space to the active controller, which plans repairs. */
+  measureDisk(): { spareBytes: number; logBytes: number; topics: TopicUsage[] } {
+    const storage = this.#storage();
+    return {
+      spareBytes: storage.maintenance.space.spareBytes,
+      logBytes: diskUsage(storage).logBytes,
+      topics: usageByTopic(storage.replicas(), this.#options.admission.traffic),
+    };
+  }
+
   /** Opens a stream of the controller's event journal. Each request on it replaces the query. */
   openEventSession(
     context: RequestContext,

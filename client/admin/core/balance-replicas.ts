@@ -178,7 +178,8 @@ function moveReplica(layout: Layout, topic: TopicDraft, from: NodeId, to: NodeId
   return true;
 }
 
-function mayMove(
+/** Whether a replica may move without breaking the machine rule or lowering rack diversity. */
+export function mayMove(
   layout: Layout,
   { described, replicas }: PartitionDraft,
   from: NodeId,

@@ -23,6 +23,8 @@ export interface DescribedPartition {
   readonly replicas: readonly NodeId[];
   /** The partition has a leader to copy from, or soon will, and is not being reassigned. */
   readonly canMove: boolean;
+  /** The local size of one replica, if known. */
+  readonly bytes?: number | undefined;
 }
 
 export interface DescribedCluster {
@@ -48,6 +50,7 @@ export interface BrokerLoad {
   readonly replicas: Counts;
   /** Preferred leaderships. */
   readonly leaders: Counts;
+  readonly bytes: Counts;
 }
 
 export interface PartitionDraft {
@@ -76,8 +79,8 @@ export function createLayout({ brokers, topics }: DescribedCluster): Layout {
     machines: new Map(brokers.map((broker) => [broker.nodeId, broker])),
     topics: topics.map((partitions) => {
       const topicLoad = emptyLoad();
-      for (const { replicas } of partitions)
-        for (const load of [topicLoad, clusterLoad]) count(load, replicas, 1);
+      for (const described of partitions)
+        for (const load of [topicLoad, clusterLoad]) count(load, described, described.replicas, 1);
       return {
         ...topicLoad,
         partitions: partitions.map((described) => ({ described, replicas: described.replicas })),
@@ -94,8 +97,8 @@ export function assignReplicas(
   replicas: readonly NodeId[],
 ): void {
   for (const load of [topic, layout]) {
-    count(load, partition.replicas, -1);
-    count(load, replicas, 1);
+    count(load, partition.described, partition.replicas, -1);
+    count(load, partition.described, replicas, 1);
   }
   partition.replicas = replicas;
 }
@@ -106,10 +109,18 @@ export function isMoved({ described, replicas }: PartitionDraft): boolean {
 }
 
 function emptyLoad(): BrokerLoad {
-  return { replicas: new Counts(), leaders: new Counts() };
+  return { replicas: new Counts(), leaders: new Counts(), bytes: new Counts() };
 }
 
-function count({ replicas, leaders }: BrokerLoad, nodes: readonly NodeId[], delta: 1 | -1): void {
-  for (const nodeId of nodes) replicas.add(nodeId, delta);
+function count(
+  { replicas, leaders, bytes }: BrokerLoad,
+  partition: DescribedPartition,
+  nodes: readonly NodeId[],
+  delta: 1 | -1,
+): void {
+  for (const nodeId of nodes) {
+    replicas.add(nodeId, delta);
+    bytes.add(nodeId, delta * (partition.bytes ?? 0));
+  }
   if (nodes[0] !== undefined) leaders.add(nodes[0], delta);
 }

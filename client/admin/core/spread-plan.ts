@@ -1,8 +1,10 @@
 /**
- * Plans the reassignments that balance replicas and preferred leaders across the active brokers.
- * The planner is a pure function, and planning again after applying a plan gives no further moves.
+ * Plans the reassignments that balance replica counts, bytes and preferred leaders across the active
+ * brokers. The planner is a pure function, and planning again after applying a plan gives no further
+ * moves.
  */
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
+import { balanceBytes } from './balance-bytes.ts';
 import { balanceLeaders } from './balance-leaders.ts';
 import { balanceReplicas } from './balance-replicas.ts';
 import { Counts, createLayout, type DescribedCluster, isMoved, type Layout } from './layout.ts';
@@ -33,6 +35,10 @@ export interface BrokerBalance {
   readonly preferred: number;
   /** Number of preferred leaderships after the plan. */
   readonly preferredAfter: number;
+  /** Current size of the replicas. Undefined if some sizes are unknown, so that none is weighed. */
+  readonly bytes: number | undefined;
+  /** Size of the replicas after the plan. */
+  readonly bytesAfter: number | undefined;
 }
 
 /** The result of {@link Admin.planSpread}. */
@@ -45,10 +51,19 @@ export interface SpreadPlan {
   readonly leaderless: readonly PlannedMove[];
 }
 
-export function planSpread(cluster: DescribedCluster): Omit<SpreadPlan, 'leaderless'> {
+export function planSpread(
+  cluster: DescribedCluster,
+  ignoreSizes = false,
+): Omit<SpreadPlan, 'leaderless'> {
   const before = createLayout(cluster);
   const after = createLayout(cluster);
-  balanceReplicas(after);
+  // A broker whose sizes are unknown would look empty.
+  const hasSizes = cluster.topics
+    .flat()
+    .every(({ canMove, bytes }) => !canMove || bytes !== undefined);
+  // An exchange of replicas may lift a rack constraint on the counts, so balance those again.
+  do balanceReplicas(after);
+  while (hasSizes && !ignoreSizes && balanceBytes(after));
   balanceLeaders(after);
   balanceSuccessors(after);
   const moves = collectMoves(after);
@@ -61,6 +76,8 @@ export function planSpread(cluster: DescribedCluster): Omit<SpreadPlan, 'leaderl
       replicasAfter: after.replicas.get(nodeId),
       preferred: before.leaders.get(nodeId),
       preferredAfter: after.leaders.get(nodeId),
+      bytes: hasSizes ? before.bytes.get(nodeId) : undefined,
+      bytesAfter: hasSizes ? after.bytes.get(nodeId) : undefined,
     })),
   };
 }

@@ -14,7 +14,7 @@ import {
 import { clusterOptions, withClient } from '../connection.ts';
 import { pollIntervalMs } from '../progress.ts';
 
-type Verdict = Pick<ClusterHealth, 'status' | 'problems'>;
+type Verdict = Pick<ClusterHealth, 'status' | 'problems' | 'notes'>;
 
 const exitCodeByStatus = {
   healthy: exitCodes.ok,
@@ -64,16 +64,16 @@ function createReporter(context: CommandContext): Reporter {
   const waitMs = isWaiting ? (integerOption(context, 'wait-timeout', 0) ?? 0) : 0;
   const deadlineMs = clock.now() + waitMs;
   let previous = '';
-  return ({ status, problems }) => {
+  return ({ status, problems, notes }) => {
     const isFinal = !isWatching && (status === 'healthy' || clock.now() >= deadlineMs);
     const headline =
       status === 'unknown' ? 'The health of the cluster is unknown.' : `The cluster is ${status}.`;
-    const text = [headline, ...problems].join('\n  ');
+    const text = [headline, ...problems, ...notes].join('\n  ');
     if (text === previous && !isFinal) return undefined;
     previous = text;
     const time = new Date(clock.wall()).toISOString();
-    if (isWaiting && !isFinal) output.note(`Waiting: ${problems.join(' ')}`);
-    else if (output.isJson) output.value({ time, status, problems });
+    if (isWaiting && !isFinal) output.note(`Waiting: ${[...problems, ...notes].join(' ')}`);
+    else if (output.isJson) output.value({ time, status, problems, notes });
     else output.print(isWatching ? `${time}  ${text}` : text);
     return isFinal ? exitCodeByStatus[status] : undefined;
   };
@@ -91,6 +91,7 @@ async function repeat(
       return report({
         status: 'unknown',
         problems: [`No broker reported: ${caught.message} [${caught.code}].`],
+        notes: [],
       });
     });
     if (code !== undefined) return code;

@@ -1,4 +1,4 @@
-/** `highwater cluster spread`: rebalances replicas and preferred leaders across the brokers. */
+/** `highwater cluster spread`: rebalances replicas, bytes and preferred leaders. */
 
 import type { SpreadPlan } from '../../admin/core/spread-plan.ts';
 import type { Client } from '../../client.ts';
@@ -10,6 +10,8 @@ import { type Output, plural } from '../output.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
 
 const balancedMessage = 'Nothing to reassign: the active brokers are balanced.';
+/** Later plans ignore sizes, or the command could chase growing partitions for ever. */
+const maxPlansBySize = 3;
 
 export const clusterSpreadCommand: Command = {
   options: [
@@ -17,6 +19,7 @@ export const clusterSpreadCommand: Command = {
       name: 'dry-run',
       description: 'Show the plan and the resulting distribution without applying it.',
     },
+    { name: 'ignore-sizes', description: 'Balance only the numbers of replicas and leaders.' },
     {
       name: 'moves',
       value: 'COUNT',
@@ -30,7 +33,8 @@ export const clusterSpreadCommand: Command = {
     const maxConcurrent = integerOption(context, 'moves', 1) ?? 1;
     return withClient(context, async (client) => {
       if (context.has('dry-run')) {
-        printPlan(context.output, await client.admin.planSpread({ signal: context.signal }));
+        const options = { signal: context.signal, ignoreSizes: context.has('ignore-sizes') };
+        printPlan(context.output, await client.admin.planSpread(options));
         return exitCodes.ok;
       }
       const runner = new ReassignmentRunner(
@@ -57,8 +61,9 @@ async function spread(
 ): Promise<number> {
   const { output, signal } = context;
   let rejectedPlanKey = '';
-  for (;;) {
-    const plan = await client.admin.planSpread({ signal });
+  for (let plans = 0; ; plans++) {
+    const ignoreSizes = context.has('ignore-sizes') || plans >= maxPlansBySize;
+    const plan = await client.admin.planSpread({ signal, ignoreSizes });
     const planKey = JSON.stringify(plan.moves);
     // This exact plan was already rejected, and the errors have been printed.
     if (planKey === rejectedPlanKey) return exitCodes.failed;
@@ -86,7 +91,16 @@ function printPlan(output: Output, plan: SpreadPlan): void {
     output.print('');
   }
   output.rows(
-    ['nodeId', 'isServing', 'replicas', 'replicasAfter', 'preferred', 'preferredAfter'],
+    [
+      'nodeId',
+      'isServing',
+      'replicas',
+      'replicasAfter',
+      'preferred',
+      'preferredAfter',
+      'bytes',
+      'bytesAfter',
+    ],
     brokers.map((broker) => ({ ...broker })),
   );
   output.print('');
@@ -96,12 +110,13 @@ function printPlan(output: Output, plan: SpreadPlan): void {
 
 function printResult(output: Output, plan: SpreadPlan, moved: number): void {
   output.rows(
-    ['nodeId', 'isServing', 'replicas', 'preferred'],
-    plan.brokers.map(({ nodeId, isServing, replicas, preferred }) => ({
+    ['nodeId', 'isServing', 'replicas', 'preferred', 'bytes'],
+    plan.brokers.map(({ nodeId, isServing, replicas, preferred, bytes }) => ({
       nodeId,
       isServing,
       replicas,
       preferred,
+      bytes,
     })),
   );
   output.print('');
@@ -113,7 +128,15 @@ function printResult(output: Output, plan: SpreadPlan, moved: number): void {
 }
 
 /** An empty plan means a balanced cluster only if no leaderless partition was left out. */
-function printConclusion(output: Output, { leaderless }: SpreadPlan, successMessage: string): void {
+function printConclusion(
+  output: Output,
+  { leaderless, brokers }: SpreadPlan,
+  successMessage: string,
+): void {
+  if (brokers.some(({ bytes }) => bytes === undefined))
+    output.note(
+      'Only counts were weighed, because no broker reported the size of some partitions.',
+    );
   if (leaderless.length === 0) return output.print(successMessage);
   output.note(
     `The cluster is not balanced: ${abbreviateList(leaderless.map(formatPartition))} cannot be reassigned without a leader. Run "highwater cluster elect --leaderless --dry-run" to inspect the replicas.`,

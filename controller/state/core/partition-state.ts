@@ -18,12 +18,12 @@ import {
   type PartitionState,
   record,
 } from '../../../proto/metadata/records.ts';
-import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
 
 /**
  * Applies `change` and raises the partition epoch. Also clears fields that no longer apply: the ELR
- * once min ISR is met, a successor that left the ISR, and `formerReplicas` after a reassignment.
+ * once min ISR is met, a successor that left the ISR, and those of a finished reassignment.
  */
 export function nextState(
   topic: Pick<TopicImage, 'settings'>,
@@ -45,7 +45,10 @@ export function nextState(
       (node) => !next.isr.includes(node) && countsInElections(next, node),
     );
   }
-  if (next.adding.length + next.removing.length === 0) next.formerReplicas = noNodes;
+  if (next.adding.length + next.removing.length === 0) {
+    next.formerReplicas = noNodes;
+    next.isRepair = undefined;
+  }
   const { successor, leader } = next;
   if (leader !== undefined && successor !== undefined && !next.isr.includes(successor)) {
     next.successor = undefined;
@@ -118,6 +121,10 @@ export function partitionChangedRecord(topicId: TopicId, state: PartitionState):
 
 export function electionStartedRecord(topicId: TopicId, state: PartitionState): MetadataRecord {
   return record('electionStarted', { topicId, state });
+}
+
+export function partitionKey(topicId: TopicId, partition: PartitionNumber): string {
+  return `${topicId}/${partition}`;
 }
 
 /** Formats a partition as `topic/number`. */

@@ -79,12 +79,15 @@ export function decideReassignment(
 /**
  * Starts a reassignment to a validated target. It may replace one that is in its shrink phase.
  * Replicas that have already left the ISR must then catch up like new ones.
+ *
+ * @param lost The broker whose replica is replaced, if this is an automatic repair.
  */
 export function beginReassignment(
   image: MetadataImage,
   hosted: HostedPartition,
   target: readonly NodeId[],
   avoided: AvoidedBrokers,
+  lost?: NodeId,
 ): readonly [MetadataRecord[], EventDraft[]] {
   const { topic, partition } = hosted;
   const adding = without(target, establishedReplicas(partition));
@@ -99,13 +102,14 @@ export function beginReassignment(
     adding,
     removing,
     formerReplicas: formerReplicas.length > 0 ? formerReplicas : targetReplicas(partition),
+    isRepair: lost === undefined ? undefined : true,
     suspects: partition.suspects.filter((node) => replicas.includes(node)),
   });
   const event = reassignmentEvent(
     hosted,
     state,
     'reassignment-started',
-    'requested by an operator',
+    lost === undefined ? 'requested by an operator' : `rebuilding a replica of broker ${lost}`,
   );
   const steps = advanceReassignment(image, { topic, partition: state }, avoided);
   return [

@@ -14,6 +14,7 @@ import { LeaseChecker } from './leases.ts';
 import { LossTracker } from './losses.ts';
 import { MetadataChecker } from './metadata.ts';
 import { PlacementChecker } from './placement.ts';
+import { RepairChecker } from './repairs.ts';
 import { ReplicaWatch, type SeenReplica } from './replica-watch.ts';
 import {
   CandidateChecker,
@@ -107,5 +108,6 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
   world.watch(metadata, watch, deletions, new BoundsChecker(world.time, cluster.nodes));
   if (swarm.snapshots !== undefined) world.watch(new SkippedEpochCounter(world, cluster.nodes));
   if (swarm.machines !== undefined) world.watch(new PlacementChecker(cluster));
+  if (swarm.repairAfterMs !== undefined) world.watch(new RepairChecker(cluster));
   return checkers;
 }

@@ -10,6 +10,7 @@ export const reducibleParts = [
   'snapshots',
   'reshaping',
   'moving',
+  'repair',
   'readers',
   'groups',
   'writers',
@@ -53,6 +54,8 @@ function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm
       return { reshaping: undefined };
     case 'moving':
       return { moving: undefined };
+    case 'repair':
+      return { repairAfterMs: undefined };
     case 'readers':
       return { readers: [] };
     case 'groups':

@@ -89,6 +89,9 @@ export class SimCluster {
           ...(swarm.compacted === undefined
             ? []
             : [['cleaner-check-ms', String(swarm.compacted.checkMs)] as const]),
+          ...(swarm.repairAfterMs === undefined
+            ? []
+            : [['auto-repair-after-ms', String(swarm.repairAfterMs)] as const]),
           ...Object.entries(swarm.settings ?? {}),
         ]),
       });

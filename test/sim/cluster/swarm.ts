@@ -345,6 +345,8 @@ interface ExtraPlans {
   readonly partitionsAtOnce?: number | undefined;
   readonly reshaping?: ReshapingPlan | undefined;
   readonly moving?: MovingPlan | undefined;
+  /** Set so low that ordinary faults outlast it, and replicas are rebuilt on other brokers. */
+  readonly repairAfterMs?: number | undefined;
 }
 
 /** The roles of each node. */
@@ -363,6 +365,7 @@ function drawExtraPlans(random: SeededRandom, roles: Roles): ExtraPlans {
     partitionsAtOnce: random.fork('fences in steps').below(3) === 0 ? 1 : undefined,
     reshaping: drawReshaping(random.fork('reshaping')),
     moving: brokers < 2 ? undefined : drawMoving(random.fork('moving')),
+    repairAfterMs: choose(random.fork('repair'), [100, 300, 300, 1_000]),
   };
 }
 

@@ -25,7 +25,7 @@ import {
 import type { NodeId, PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import { type Decided, decided, type EventDraft } from '../decision.ts';
-import { formatPartition, nextState, without } from '../partition-state.ts';
+import { formatPartition, nextState, partitionKey, without } from '../partition-state.ts';
 import { advanceReassignment } from '../reassignment.ts';
 import {
   type ElectionInput,
@@ -312,10 +312,6 @@ export function findElection(
   partition: PartitionNumber,
 ): OpenElection | undefined {
   return elections.open.get(partitionKey(topicId, partition));
-}
-
-function partitionKey(topicId: TopicId, partition: PartitionNumber): string {
-  return `${topicId}/${partition}`;
 }
 
 /** After a quorum recovery, how long to wait for replicas that may hold acknowledged records. */

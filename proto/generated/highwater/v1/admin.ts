@@ -5,6 +5,17 @@ import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, t
 import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
 import { AlterAclsRequest, AlterAclsResponse, AlterQuotaRequest, AlterQuotaResponse, AlterUserRequest, AlterUserResponse, ListAclsRequest, ListAclsResponse, ListQuotasRequest, ListQuotasResponse, ListUsersRequest, ListUsersResponse } from '../../highwater/v1/access.ts';
 
+
+export type RepairState = 'unspecified' | 'waiting' | 'rebuilding' | 'blocked';
+
+const repairStateTexts: readonly (RepairState | undefined)[] = ['unspecified', 'waiting', 'rebuilding', 'blocked'];
+const repairStateNumbers: Readonly<Record<RepairState, number>> = { 'unspecified': 0, 'waiting': 1, 'rebuilding': 2, 'blocked': 3 };
+export const RepairState = {
+  toWire: (text: RepairState): number => repairStateNumbers[text],
+  /** An unknown value from a newer version reads as unspecified. */
+  fromWire: (id: number): RepairState => repairStateTexts[id] ?? 'unspecified',
+};
+
 export interface CreateTopicRequest {
   readonly requestId: string;
   readonly name: string;
@@ -1124,6 +1135,7 @@ export interface DescribeQuorumResponse {
   readonly unresponsive: readonly NodeId[];
   /** Includes everything that was committed before the call. */
   readonly cluster?: DescribeClusterResponse | undefined;
+  readonly repairs: readonly RepairStatus[];
 }
 
 export const DescribeQuorumResponse = {
@@ -1131,6 +1143,7 @@ export const DescribeQuorumResponse = {
     if (message.responsive.length > 0) { writer.uint32(10).fork(); for (const item of message.responsive) writer.uint32(item); writer.ldelim(); }
     if (message.unresponsive.length > 0) { writer.uint32(18).fork(); for (const item of message.unresponsive) writer.uint32(item); writer.ldelim(); }
     if (message.cluster !== undefined) DescribeClusterResponse.write(message.cluster, writer.uint32(26).fork()).ldelim();
+    for (const item of message.repairs) RepairStatus.write(item, writer.uint32(82).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeQuorumResponse): readonly Uint8Array[] {
@@ -1140,6 +1153,7 @@ export const DescribeQuorumResponse = {
     const responsive_: NodeId[] = [];
     const unresponsive_: NodeId[] = [];
     let cluster_: DescribeClusterResponse | undefined = undefined;
+    const repairs_: RepairStatus[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1148,14 +1162,57 @@ export const DescribeQuorumResponse = {
         case 18: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); } checkEnd(reader, stop); break; }
         case 16: checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); break;
         case 26: cluster_ = DescribeClusterResponse.read(reader, beginNested(reader)); break;
+        case 82: checkListLimit(repairs_.length, 'repairs'); repairs_.push(RepairStatus.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { responsive: responsive_, unresponsive: unresponsive_, cluster: cluster_ };
+    return { responsive: responsive_, unresponsive: unresponsive_, cluster: cluster_, repairs: repairs_ };
   },
   decode(bytes: Uint8Array): DescribeQuorumResponse {
     return decodeMessage('DescribeQuorumResponse', bytes, (reader) => DescribeQuorumResponse.read(reader, reader.len));
+  },
+};
+
+/** What automatic repair is doing about some or all replicas of a fenced broker. */
+export interface RepairStatus {
+  readonly nodeId: NodeId;
+  readonly replicas: number;
+  readonly state: RepairState;
+  readonly reason: string;
+}
+
+export const RepairStatus = {
+  write(message: RepairStatus, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.replicas !== 0) writer.uint32(16).uint32(message.replicas);
+    if (message.state !== 'unspecified') writer.uint32(24).int32(RepairState.toWire(message.state));
+    if (message.reason.length > 0) writer.uint32(34).string(message.reason);
+    return writer;
+  },
+  encode(message: RepairStatus): readonly Uint8Array[] {
+    return [RepairStatus.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RepairStatus {
+    let nodeId_: NodeId = 0 as NodeId;
+    let replicas_: number = 0;
+    let state_: RepairState = 'unspecified';
+    let reason_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 16: replicas_ = reader.uint32(); break;
+        case 24: state_ = RepairState.fromWire(reader.int32()); break;
+        case 34: reason_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, replicas: replicas_, state: state_, reason: reason_ };
+  },
+  decode(bytes: Uint8Array): RepairStatus {
+    return decodeMessage('RepairStatus', bytes, (reader) => RepairStatus.read(reader, reader.len));
   },
 };
 

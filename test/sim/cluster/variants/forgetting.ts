@@ -29,6 +29,7 @@ export function forgettingQuorum(swarm: ClusterSwarm, random: SeededRandom): Clu
     voters: undefined,
     reshaping: undefined,
     moving: undefined,
+    repairAfterMs: undefined,
     readers: swarm.readers.map((from) => (typeof from === 'number' ? 'nearest' : from)),
   };
 }

@@ -1017,6 +1017,8 @@ export interface PartitionState {
   /** ELR and semi-sync members that restarted after an unclean shutdown and have not rejoined the
    * ISR since. They may have lost the end of their log without being able to detect it. */
   readonly unconfirmed: readonly NodeId[];
+  /** The running reassignment is an automatic repair, which the controller may also cancel. */
+  readonly isRepair?: boolean | undefined;
 }
 
 export const PartitionState = {
@@ -1039,6 +1041,7 @@ export const PartitionState = {
     if (message.electionCause !== 'unspecified') writer.uint32(128).int32(ElectionCause.toWire(message.electionCause));
     if (message.formerReplicas.length > 0) { writer.uint32(138).fork(); for (const item of message.formerReplicas) writer.uint32(item); writer.ldelim(); }
     if (message.unconfirmed.length > 0) { writer.uint32(146).fork(); for (const item of message.unconfirmed) writer.uint32(item); writer.ldelim(); }
+    if (message.isRepair !== undefined) writer.uint32(152).bool(message.isRepair);
     return writer;
   },
   encode(message: PartitionState): readonly Uint8Array[] {
@@ -1063,6 +1066,7 @@ export const PartitionState = {
     let electionCause_: ElectionCause = 'unspecified';
     const formerReplicas_: NodeId[] = [];
     const unconfirmed_: NodeId[] = [];
+    let isRepair_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1094,11 +1098,12 @@ export const PartitionState = {
         case 136: checkListLimit(formerReplicas_.length, 'former_replicas'); formerReplicas_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'former_replicas'))); break;
         case 146: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unconfirmed_.length, 'unconfirmed'); unconfirmed_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unconfirmed'))); } checkEnd(reader, stop); break; }
         case 144: checkListLimit(unconfirmed_.length, 'unconfirmed'); unconfirmed_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unconfirmed'))); break;
+        case 152: isRepair_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, electionCause: electionCause_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_ };
+    return { partition: partition_, leader: leader_, leaderEpoch: leaderEpoch_, partitionEpoch: partitionEpoch_, replicas: replicas_, isr: isr_, elr: elr_, lastKnownElr: lastKnownElr_, semiSyncMembers: semiSyncMembers_, semiSyncReplicas: semiSyncReplicas_, adding: adding_, removing: removing_, suspects: suspects_, uncleanEpoch: uncleanEpoch_, successor: successor_, electionCause: electionCause_, formerReplicas: formerReplicas_, unconfirmed: unconfirmed_, isRepair: isRepair_ };
   },
   decode(bytes: Uint8Array): PartitionState {
     return decodeMessage('PartitionState', bytes, (reader) => PartitionState.read(reader, reader.len));

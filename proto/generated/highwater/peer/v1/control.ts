@@ -3,6 +3,7 @@ import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, ch
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../../model/offset.ts';
 import { BrokerListener } from '../../../highwater/metadata/v1/records.ts';
+import { RepairStatus } from '../../../highwater/v1/admin.ts';
 
 /** The change to the semi-sync member set. UNSPECIFIED keeps the set and adds new ISR members. */
 export type SemiSyncChange = 'unspecified' | 'open' | 'settle' | 'close';
@@ -1141,7 +1142,7 @@ export const RecordedEvent = {
 
 /** Asks the active controller for a revision that covers everything committed before this request. */
 export interface ReadCommittedRequest {
-  /** Also asks which voters respond. */
+  /** Also asks which voters respond, and about repairs. */
   readonly withVoters: boolean;
 }
 
@@ -1175,6 +1176,7 @@ export interface ReadCommittedResponse {
   /** Voters that responded within the election timeout. */
   readonly responsive: readonly NodeId[];
   readonly unresponsive: readonly NodeId[];
+  readonly repairs: readonly RepairStatus[];
 }
 
 export const ReadCommittedResponse = {
@@ -1182,6 +1184,7 @@ export const ReadCommittedResponse = {
     if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
     if (message.responsive.length > 0) { writer.uint32(18).fork(); for (const item of message.responsive) writer.uint32(item); writer.ldelim(); }
     if (message.unresponsive.length > 0) { writer.uint32(26).fork(); for (const item of message.unresponsive) writer.uint32(item); writer.ldelim(); }
+    for (const item of message.repairs) RepairStatus.write(item, writer.uint32(82).fork()).ldelim();
     return writer;
   },
   encode(message: ReadCommittedResponse): readonly Uint8Array[] {
@@ -1191,6 +1194,7 @@ export const ReadCommittedResponse = {
     let revision_: Revision = 0 as Revision;
     const responsive_: NodeId[] = [];
     const unresponsive_: NodeId[] = [];
+    const repairs_: RepairStatus[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1199,14 +1203,146 @@ export const ReadCommittedResponse = {
         case 16: checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); break;
         case 26: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); } checkEnd(reader, stop); break; }
         case 24: checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); break;
+        case 82: checkListLimit(repairs_.length, 'repairs'); repairs_.push(RepairStatus.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { revision: revision_, responsive: responsive_, unresponsive: unresponsive_ };
+    return { revision: revision_, responsive: responsive_, unresponsive: unresponsive_, repairs: repairs_ };
   },
   decode(bytes: Uint8Array): ReadCommittedResponse {
     return decodeMessage('ReadCommittedResponse', bytes, (reader) => ReadCommittedResponse.read(reader, reader.len));
+  },
+};
+
+/** Sent by the active controller to each broker, on a `forward` stream, before it plans repairs. */
+export interface MeasureDiskRequest {
+}
+
+export const MeasureDiskRequest = {
+  write(message: MeasureDiskRequest, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: MeasureDiskRequest): readonly Uint8Array[] {
+    return [MeasureDiskRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): MeasureDiskRequest {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): MeasureDiskRequest {
+    return decodeMessage('MeasureDiskRequest', bytes, (reader) => MeasureDiskRequest.read(reader, reader.len));
+  },
+};
+
+export interface MeasureDiskResponse {
+  /** Free space above the reserve. 0 if the broker rejects writes for lack of space. */
+  readonly spareBytes: number;
+  readonly logBytes: number;
+  readonly topics: readonly TopicSizes[];
+}
+
+export const MeasureDiskResponse = {
+  write(message: MeasureDiskResponse, writer: Writer): Writer {
+    if (message.spareBytes !== 0) writeVarint64(writer.uint32(8), 'uint64', message.spareBytes);
+    if (message.logBytes !== 0) writeVarint64(writer.uint32(16), 'uint64', message.logBytes);
+    for (const item of message.topics) TopicSizes.write(item, writer.uint32(26).fork()).ldelim();
+    return writer;
+  },
+  encode(message: MeasureDiskResponse): readonly Uint8Array[] {
+    return [MeasureDiskResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): MeasureDiskResponse {
+    let spareBytes_: number = 0;
+    let logBytes_: number = 0;
+    const topics_: TopicSizes[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: spareBytes_ = readVarint64(reader, 'uint64', 'spare_bytes'); break;
+        case 16: logBytes_ = readVarint64(reader, 'uint64', 'log_bytes'); break;
+        case 26: checkListLimit(topics_.length, 'topics', 100000); topics_.push(TopicSizes.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { spareBytes: spareBytes_, logBytes: logBytes_, topics: topics_ };
+  },
+  decode(bytes: Uint8Array): MeasureDiskResponse {
+    return decodeMessage('MeasureDiskResponse', bytes, (reader) => MeasureDiskResponse.read(reader, reader.len));
+  },
+};
+
+export interface TopicSizes {
+  readonly topicId: TopicId;
+  readonly logs: readonly ReplicaSize[];
+}
+
+export const TopicSizes = {
+  write(message: TopicSizes, writer: Writer): Writer {
+    if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
+    for (const item of message.logs) ReplicaSize.write(item, writer.uint32(18).fork()).ldelim();
+    return writer;
+  },
+  encode(message: TopicSizes): readonly Uint8Array[] {
+    return [TopicSizes.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): TopicSizes {
+    let topicId_: TopicId = '' as TopicId;
+    const logs_: ReplicaSize[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
+        case 18: checkListLimit(logs_.length, 'logs', 100000); logs_.push(ReplicaSize.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topicId: topicId_, logs: logs_ };
+  },
+  decode(bytes: Uint8Array): TopicSizes {
+    return decodeMessage('TopicSizes', bytes, (reader) => TopicSizes.read(reader, reader.len));
+  },
+};
+
+export interface ReplicaSize {
+  readonly partition: number;
+  /** The size on the local disk. */
+  readonly sizeBytes: number;
+}
+
+export const ReplicaSize = {
+  write(message: ReplicaSize, writer: Writer): Writer {
+    if (message.partition !== 0) writer.uint32(8).uint32(message.partition);
+    if (message.sizeBytes !== 0) writeVarint64(writer.uint32(16), 'uint64', message.sizeBytes);
+    return writer;
+  },
+  encode(message: ReplicaSize): readonly Uint8Array[] {
+    return [ReplicaSize.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReplicaSize {
+    let partition_: number = 0;
+    let sizeBytes_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: partition_ = reader.uint32(); break;
+        case 16: sizeBytes_ = readVarint64(reader, 'uint64', 'size_bytes'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { partition: partition_, sizeBytes: sizeBytes_ };
+  },
+  decode(bytes: Uint8Array): ReplicaSize {
+    return decodeMessage('ReplicaSize', bytes, (reader) => ReplicaSize.read(reader, reader.len));
   },
 };
 

@@ -1,0 +1,235 @@
+/**
+ * Rebuilds the replicas of lost brokers on other brokers. A repair is an ordinary reassignment that
+ * replaces one replica and is marked `isRepair`. It therefore adds before it removes, is throttled,
+ * and survives a controller failover.
+ *
+ * Invariants:
+ * 1. Only a lost broker's replica is replaced, and nothing changes in a wide outage (rule B3.30).
+ * 2. A partition is left alone while it has no leader, or while a reassignment that is not a repair
+ *    adds replicas to it (rule B3.31).
+ * 3. The target is healthy, has room, and keeps the machine and rack rules (rule B3.32).
+ */
+import {
+  isDegraded,
+  isServing,
+  isStaying,
+  needsOutgoingReplicas,
+  targetReplicas,
+} from '../../../../proto/metadata/eligibility.ts';
+import type { HostedPartition, MetadataImage } from '../../../../proto/metadata/image.ts';
+import { mayHostReplica } from '../../../../proto/metadata/machines.ts';
+import type { MetadataRecord } from '../../../../proto/metadata/records.ts';
+import type { NodeId } from '../../../../proto/model/ids.ts';
+import { limits } from '../../../../proto/model/limits.ts';
+import { type Decided, decided, type EventDraft } from '../decision.ts';
+import type { AvoidedBrokers } from '../elections/successor.ts';
+import { without } from '../partition-state.ts';
+import { beginReassignment, revertReassignment } from '../reassignment.ts';
+import { remainingBrokers } from '../topics/placement.ts';
+import type { DiskBudget } from './disk-budget.ts';
+import type { RepairProgress, ReplicaCondition } from './repair-status.ts';
+import {
+  isLost,
+  isPostponed,
+  isWideOutage,
+  lostBrokers,
+  type RepairTracker,
+} from './repair-tracker.ts';
+
+/** This many repairs run at once, whatever their size. */
+const minConcurrent = 10;
+/** Up to this many run at once while they are small, so that thousands do not take hours. */
+const maxConcurrent = 100;
+const smallBatchBytes = 256 * 1024 * 1024;
+
+/** Whether {@link decideRepairs} may have work. It does not scan partitions. */
+export function isRepairDue(tracker: RepairTracker, image: MetadataImage): boolean {
+  const hasWork = tracker.mayBeRepairing || lostBrokers(tracker, image).length > 0;
+  return tracker.afterMs > 0 && hasWork && !isWideOutage(image);
+}
+
+/** Cancels the repairs that should not finish, starts new ones, and says what the rest wait for. */
+export function decideRepairs(
+  tracker: RepairTracker,
+  image: MetadataImage,
+  disks: DiskBudget,
+  avoided: AvoidedBrokers,
+): Decided<RepairProgress> {
+  if (!isRepairDue(tracker, image)) return decided(new Map());
+  return new RepairRound(tracker, image, disks, avoided).decide();
+}
+
+/** A broker that may take a replica, and the number of the other replicas in its rack. */
+interface Candidate {
+  readonly nodeId: NodeId;
+  readonly sameRack: number;
+}
+
+/** One pass over the partitions. It changes each at most once. */
+class RepairRound {
+  readonly #tracker: RepairTracker;
+  readonly #image: MetadataImage;
+  readonly #disks: DiskBudget;
+  readonly #avoided: AvoidedBrokers;
+  readonly #lost: readonly NodeId[];
+  readonly #records: MetadataRecord[] = [];
+  readonly #events: EventDraft[] = [];
+  readonly #progress = new Map<NodeId, Map<ReplicaCondition, number>>();
+  /** The replicas that this round has given to each broker. */
+  readonly #added = new Map<NodeId, number>();
+  /** Cached by replica list, because thousands of blocked partitions share a few lists. */
+  readonly #candidates = new Map<string, readonly Candidate[]>();
+  readonly #running = { count: 0, bytes: 0 };
+
+  constructor(
+    tracker: RepairTracker,
+    image: MetadataImage,
+    disks: DiskBudget,
+    avoided: AvoidedBrokers,
+  ) {
+    this.#tracker = tracker;
+    this.#image = image;
+    this.#disks = disks;
+    this.#avoided = avoided;
+    this.#lost = lostBrokers(tracker, image);
+  }
+
+  decide(): Decided<RepairProgress> {
+    const running: HostedPartition[] = [];
+    const damaged: HostedPartition[] = [];
+    this.#image.topics.forEach((topic) =>
+      topic.partitions.forEach((partition) => {
+        if (partition.isRepair && partition.adding.length > 0) running.push({ topic, partition });
+        else if (this.#lost.some((node) => partition.replicas.includes(node)))
+          damaged.push({ topic, partition });
+      }),
+    );
+    this.#tracker.mayBeRepairing = running.length > 0;
+    for (const hosted of running) this.#count(hosted, this.#review(hosted));
+    for (const hosted of damaged.sort(byUrgency)) this.#count(hosted, this.#start(hosted));
+    return decided(this.#progress, this.#records, this.#events);
+  }
+
+  /** Cancels a running repair, or lets it continue. */
+  #review(hosted: HostedPartition): ReplicaCondition {
+    const { leader, adding } = hosted.partition;
+    if (leader === undefined) return 'leaderless';
+    const reason = this.#reasonToCancel(hosted);
+    if (reason !== undefined) {
+      this.#apply(revertReassignment(this.#image, hosted, reason, this.#avoided));
+      return 'queued';
+    }
+    if (!adding.every((node) => isServing(this.#image, node))) return 'target-down';
+    return this.#takeSlot(hosted);
+  }
+
+  #reasonToCancel({ partition: { adding, removing, isr } }: HostedPartition): string | undefined {
+    if (removing.length > 0 && removing.every((node) => isr.includes(node)))
+      return 'the replica that was being rebuilt is back in sync';
+    if (adding.some((node) => this.#lost.includes(node))) return 'the target of the repair is lost';
+    if (adding.some((node) => this.#disks.isNearlyFull(node)))
+      return 'the target of the repair is running out of disk space';
+    return undefined;
+  }
+
+  /** Starts to replace the partition's first lost replica, unless something prevents it. */
+  #start(hosted: HostedPartition): ReplicaCondition {
+    const { topic, partition } = hosted;
+    if (partition.leader === undefined) return 'leaderless';
+    if (partition.adding.length > 0) return 'reassigning';
+    if (isPostponed(this.#tracker, hosted)) return 'postponed';
+    const replicas = targetReplicas(partition);
+    const lost = replicas.find((node) => this.#lost.includes(node));
+    const isShrinking = partition.removing.length > 0;
+    // A reassignment that has added its replicas is replaced only if it cannot finish.
+    const isStuck = isShrinking && needsOutgoingReplicas(topic, partition);
+    if (isShrinking && !isStuck && partition.isRepair) return 'rebuilding';
+    if (lost === undefined || (isShrinking && !isStuck)) return 'reassigning';
+    const target = this.#chooseTarget(hosted, replicas, lost);
+    if (typeof target === 'string') return target;
+    const repaired = replicas.map((node) => (node === lost ? target : node));
+    this.#apply(beginReassignment(this.#image, hosted, repaired, this.#avoided, lost));
+    this.#added.set(target, (this.#added.get(target) ?? 0) + 1);
+    this.#disks.reserve(target, hosted);
+    return this.#takeSlot(hosted);
+  }
+
+  /** Picks a broker in the least used rack, and then the one with the fewest replicas. */
+  #chooseTarget(
+    hosted: HostedPartition,
+    replicas: readonly NodeId[],
+    lost: NodeId,
+  ): NodeId | ReplicaCondition {
+    const bytes = this.#disks.sizeOf(hosted);
+    if (!this.#hasSlot(bytes ?? 0)) return 'queued';
+    const key = replicas.join();
+    const candidates = this.#candidates.get(key) ?? this.#findCandidates(replicas, lost);
+    this.#candidates.set(key, candidates);
+    if (candidates.length === 0) return 'no-machine';
+    if (hosted.partition.replicas.length >= limits.maxReplicationFactor) return 'replica-limit';
+    const healthy = candidates.filter(({ nodeId }) => this.#isHealthy(nodeId));
+    if (healthy.length === 0) return 'no-healthy-target';
+    if (bytes === undefined) return 'unmeasured';
+    const load = ({ nodeId }: Candidate): number =>
+      (this.#image.hosting.get(nodeId)?.replicas ?? 0) + (this.#added.get(nodeId) ?? 0);
+    const [best] = healthy
+      .filter(({ nodeId }) => this.#disks.hasRoom(nodeId, bytes))
+      .sort((a, b) => a.sameRack - b.sameRack || load(a) - load(b));
+    return best?.nodeId ?? 'no-room';
+  }
+
+  /**
+   * Lists the brokers that the machine and rack rules allow. Rack diversity drops only if no broker
+   * that would keep it is left. One that is merely unavailable is waited for, because its condition
+   * passes and the placement stays.
+   */
+  #findCandidates(replicas: readonly NodeId[], lost: NodeId): readonly Candidate[] {
+    const { brokers } = this.#image;
+    const others = without(replicas, [lost]);
+    const countInRack = (node: NodeId): number =>
+      others.filter((other) => brokers.get(other)?.rack === brokers.get(node)?.rack).length;
+    const all = remainingBrokers(this.#image)
+      .filter(({ nodeId }) => !isLost(this.#tracker, this.#image, nodeId))
+      .filter(({ nodeId }) => mayHostReplica(brokers, others, nodeId))
+      .map(({ nodeId }) => ({ nodeId, sameRack: countInRack(nodeId) }));
+    const allowed = Math.max(countInRack(lost), Math.min(...all.map(({ sameRack }) => sameRack)));
+    return all.filter(({ sameRack }) => sameRack <= allowed);
+  }
+
+  #isHealthy(node: NodeId): boolean {
+    const image = this.#image;
+    return isStaying(image, node) && !isDegraded(image, node) && this.#disks.hasReported(node);
+  }
+
+  #hasSlot(bytes: number): boolean {
+    const { count, bytes: runningBytes } = this.#running;
+    return count < (runningBytes + bytes <= smallBatchBytes ? maxConcurrent : minConcurrent);
+  }
+
+  #takeSlot(hosted: HostedPartition): 'rebuilding' {
+    this.#running.count++;
+    this.#running.bytes += this.#disks.sizeOf(hosted) ?? 0;
+    return 'rebuilding';
+  }
+
+  #apply([records, events]: readonly [MetadataRecord[], EventDraft[]]): void {
+    this.#records.push(...records);
+    this.#events.push(...events);
+  }
+
+  #count({ partition }: HostedPartition, condition: ReplicaCondition): void {
+    for (const node of this.#lost) {
+      if (!partition.replicas.includes(node)) continue;
+      const counts = this.#progress.get(node) ?? new Map<ReplicaCondition, number>();
+      this.#progress.set(node, counts.set(condition, (counts.get(condition) ?? 0) + 1));
+    }
+  }
+}
+
+/** Puts the partitions with the fewest in-sync copies first, and then those of the coordinators. */
+function byUrgency(a: HostedPartition, b: HostedPartition): number {
+  return (
+    a.partition.isr.length - b.partition.isr.length ||
+    Number(b.topic.isInternal) - Number(a.topic.isInternal)
+  );
+}

@@ -1,0 +1,181 @@
+/**
+ * Drives automatic repair, whose decisions are in `core/repair/`. Every controller tracks how long
+ * brokers have been fenced. While one is lost, the active controller runs rounds: it asks the brokers
+ * for their replica sizes and free space, and then commits the repairs that fit.
+ */
+import type { MeasureDiskResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
+import type { RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
+import { PeerClient, type PeerClientOptions } from '../../proto/link/calls.ts';
+import { brokerMethods } from '../../proto/link/methods.ts';
+import { deltaBetween } from '../../proto/metadata/delta.ts';
+import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
+import type { Timer } from '../../proto/runtime/clock.ts';
+import type { EventJournal } from '../events/event-journal.ts';
+import type { Quorum } from '../raft/quorum.ts';
+import type { AvoidedBrokers } from './core/elections/successor.ts';
+import { DiskBudget, type DiskReport } from './core/repair/disk-budget.ts';
+import { decideRepairs, isRepairDue } from './core/repair/repair.ts';
+import {
+  announceRepairs,
+  describeRepairs,
+  type RepairProgress,
+} from './core/repair/repair-status.ts';
+import {
+  advanceRepairClock,
+  createRepairTracker,
+  type RepairTracker,
+  restartCounts,
+  trackRepairs,
+} from './core/repair/repair-tracker.ts';
+import type { DecisionQueue } from './decision-queue.ts';
+import type {
+  AppliedChange,
+  MetadataStateMachine,
+  MetadataWatcher,
+} from './metadata-state-machine.ts';
+
+export interface RepairMonitorOptions extends PeerClientOptions {
+  readonly afterMs: number;
+  readonly quorum: Quorum;
+  readonly stateMachine: MetadataStateMachine;
+  readonly queue: DecisionQueue;
+  readonly journal: EventJournal;
+  readonly avoided: AvoidedBrokers;
+}
+
+const minTickMs = 100;
+const maxTickMs = 1_000;
+/** The ticks between rounds while everything is blocked, which can last for days. */
+const blockedTicks = 5;
+const measureTimeoutMs = 2_000;
+
+export class RepairMonitor implements MetadataWatcher {
+  readonly #options: RepairMonitorOptions;
+  readonly #tracker: RepairTracker;
+  readonly #peers: PeerClient;
+  readonly #tickMs: number;
+  readonly #announced = new Map<NodeId, Set<string>>();
+  #image = emptyImage;
+  #progress: RepairProgress = new Map();
+  #clockAdvancedAtMs: number;
+  /** Infinity while a round is running. */
+  #nextRoundMs = 0;
+  #timer: Timer | undefined;
+
+  constructor(options: RepairMonitorOptions) {
+    this.#options = options;
+    this.#tracker = createRepairTracker(options.afterMs);
+    this.#peers = new PeerClient(options);
+    this.#tickMs = Math.min(maxTickMs, Math.max(minTickMs, options.afterMs / 4));
+    this.#clockAdvancedAtMs = options.clock.now();
+    this.#onImage(options.stateMachine.image);
+    options.stateMachine.watch(this);
+  }
+
+  start(): void {
+    const { afterMs, clock } = this.#options;
+    if (afterMs > 0) this.#timer = clock.after(this.#tickMs, () => this.#tick());
+  }
+
+  close(): void {
+    this.#timer?.cancel();
+    this.#peers.disconnect();
+  }
+
+  /** What is happening to the replicas of each fenced broker. Empty on a standby. */
+  describe(): RepairStatus[] {
+    const { isActive } = this.#options.quorum;
+    return isActive ? describeRepairs(this.#tracker, this.#image, this.#progress) : [];
+  }
+
+  onChange({ image }: AppliedChange): void {
+    this.#onImage(image);
+  }
+
+  onRestored(image: MetadataImage): void {
+    this.#onImage(image);
+    restartCounts(this.#tracker);
+  }
+
+  #onImage(image: MetadataImage): void {
+    // Advance first, or a broker would count as fenced since the last tick.
+    if (image.brokers !== this.#image.brokers) this.#advanceClock();
+    trackRepairs(this.#tracker, deltaBetween(this.#image, image), image);
+    this.#image = image;
+  }
+
+  /** Leaves out stalls of this process and time without a quorum, when no broker can return. */
+  #advanceClock(): void {
+    const { clock, quorum } = this.#options;
+    const elapsedMs = Math.min(clock.now() - this.#clockAdvancedAtMs, 2 * this.#tickMs);
+    this.#clockAdvancedAtMs = clock.now();
+    if (quorum.status.leader !== undefined)
+      advanceRepairClock(this.#tracker, this.#image, elapsedMs);
+  }
+
+  #tick(): void {
+    const { quorum, clock } = this.#options;
+    this.#advanceClock();
+    if (!quorum.isActive || !isRepairDue(this.#tracker, this.#image)) this.#report(new Map());
+    else if (clock.now() >= this.#nextRoundMs) void this.#runRound();
+    this.start();
+  }
+
+  async #runRound(): Promise<void> {
+    const { queue, avoided, clock, logger } = this.#options;
+    this.#nextRoundMs = Infinity;
+    let isBlocked = false;
+    try {
+      const disks = await this.#measureDisks(this.#image);
+      // Use the clients' queue, because a scan of all partitions must not delay heartbeats.
+      const { response, isChange } = await queue.decideForClient((image) =>
+        decideRepairs(this.#tracker, image, disks, avoided),
+      );
+      this.#report(response);
+      isBlocked = !isChange && !this.#tracker.mayBeRepairing;
+    } catch (caught) {
+      const { code, message } = HighwaterError.from(caught);
+      const text = 'Failed to commit a repair decision; the active controller will retry it.';
+      logger.warn('decision-not-committed', text, { code, message });
+    }
+    this.#nextRoundMs = isBlocked ? clock.now() + blockedTicks * this.#tickMs : 0;
+  }
+
+  #report(progress: RepairProgress): void {
+    const { quorum, journal } = this.#options;
+    this.#progress = progress;
+    if (!quorum.isActive) return this.#announced.clear();
+    const events = announceRepairs(this.#announced, this.#tracker, this.#image, progress);
+    if (events.length > 0) journal.add(events, this.#image.revision);
+  }
+
+  /** Asks the active brokers about their disks. One that does not respond receives no replicas. */
+  async #measureDisks(image: MetadataImage): Promise<DiskBudget> {
+    const reports = new Map<NodeId, DiskReport>();
+    const calls = image.brokers
+      .values()
+      .filter(({ state }) => state === 'active')
+      .map(async ({ nodeId, peerHost: host, peerPort: port }) => {
+        const to = { nodeId, host, port };
+        const response = await this.#peers.call(
+          to,
+          brokerMethods.measureDisk,
+          {},
+          measureTimeoutMs,
+        );
+        reports.set(nodeId, toDiskReport(response));
+      });
+    await Promise.allSettled(calls);
+    return new DiskBudget(image, reports);
+  }
+}
+
+function toDiskReport({ spareBytes, logBytes, topics }: MeasureDiskResponse): DiskReport {
+  const sizes = topics.map(
+    ({ topicId, logs }) =>
+      [topicId, new Map(logs.map(({ partition, sizeBytes }) => [partition, sizeBytes]))] as const,
+  );
+  return { spareBytes, logBytes, sizes: new Map(sizes) };
+}
