@@ -10,6 +10,7 @@ const folderSuites = {
   browser: 2 * minute,
   disks: 2 * minute,
   compat: 15 * minute,
+  image: 15 * minute,
   soak: 75 * minute,
 };
 const slowFiles = 'test/**/*.slow.test.ts';

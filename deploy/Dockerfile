@@ -1,5 +1,8 @@
 # Image of one node. Build from the repository root: docker build -f deploy/Dockerfile -t highwater .
-FROM node:24-bookworm-slim AS build
+# Another base needs Node, npm, glibc and a user called node with ID 1000.
+ARG BASE_IMAGE=node:24-bookworm-slim
+
+FROM ${BASE_IMAGE} AS build
 WORKDIR /src
 COPY package.json package-lock.json ./
 RUN npm ci
@@ -11,7 +14,7 @@ RUN aws=@aws-sdk/credential-provider-node \
   && npm pkg set "dependencies.$aws=*" \
   && npm prune --omit=dev
 
-FROM node:24-bookworm-slim
+FROM ${BASE_IMAGE}
 ENV NODE_ENV=production
 WORKDIR /opt/highwater
 COPY --from=build /src/package.json ./

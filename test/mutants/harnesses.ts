@@ -11,6 +11,7 @@ import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
 import type * as Producer from '../client/producer/core/randomized-producer.ts';
 import type * as RaftStore from '../controller/raft/randomized-store.ts';
+import type * as Repair from '../controller/state/core/repair/repair-rules.ts';
 import type * as History from '../controller/state/randomized-history.ts';
 import type * as TailLoss from '../exhaustive/tail-loss.ts';
 import type * as Raft from '../scenario/raft/randomized.ts';
@@ -73,6 +74,14 @@ export const harnesses: readonly Harness[] = [
     load: loader<typeof History>('test/controller/state/randomized-history.ts', (module, seed) =>
       module.runRandomizedHistory(seed, { steps: 150 }),
     ),
+  },
+  {
+    name: 'repair-rules',
+    areas: ['repair'],
+    lastSeed: 1,
+    load: loader<typeof Repair>('test/controller/state/core/repair/repair-rules.ts', (module) => {
+      for (const check of Object.values(module.repairRules)) check();
+    }),
   },
   {
     name: 'follower-lag',

@@ -16,6 +16,7 @@ import { producerMutants } from './patches/producer.ts';
 import { queueMutants } from './patches/queue.ts';
 import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
+import { repairMutants } from './patches/repair.ts';
 import { replicationMutants } from './patches/replication.ts';
 import { storageMutants } from './patches/storage.ts';
 import { tieringMutants } from './patches/tiering.ts';
@@ -28,6 +29,7 @@ export const mutants: readonly Mutant[] = [
   ...electionMutants,
   ...controllerMutants,
   ...placementMutants,
+  ...repairMutants,
   ...raftMutants,
   ...raftStoreMutants,
   ...leaseMutants,

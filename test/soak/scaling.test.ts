@@ -102,6 +102,31 @@ describe('scaling under load', { timeout: 300_000 }, () => {
     await load.verify();
   });
 
+  test('every partition regains three replicas after one broker of four is killed for good', async () => {
+    const settings = { 'auto-repair-after-ms': '3000' };
+    const cluster = await ProcessCluster.start({ nodes: 3, settings });
+    onTestFinished(() => cluster.stop());
+    await addBroker(cluster, 4);
+    await using client = await connect({ brokers: cluster.brokers });
+    const { admin } = client;
+    // A lock adds an internal topic.
+    await (await client.lock('any')).release();
+    const load = await startLoad(client, 12);
+
+    const { voters, partitions } = await admin.describeCluster();
+    expect(partitions).toBeGreaterThan(12);
+    const lost = voters.find(({ isActive }) => isActive)?.nodeId ?? 1;
+    await cluster.node(lost).kill('SIGKILL');
+    await expect
+      .poll(() => admin.describeCluster(), { timeout: 60_000, interval: 250 })
+      .toMatchObject({
+        underReplicatedPartitions: 0,
+        brokers: [1, 2, 3, 4].map((id) => ({ replicas: id === lost ? 0 : partitions })),
+        voters: [{ nodeId: 1 }, { nodeId: 2 }, { nodeId: 3 }],
+      });
+    await load.verify();
+  });
+
   test('a cluster grows from three brokers to nine and shrinks back', async () => {
     const cluster = await ProcessCluster.start({ nodes: 3 });
     onTestFinished(() => cluster.stop());

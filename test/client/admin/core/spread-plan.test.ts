@@ -16,9 +16,18 @@ interface LayoutSpec {
   readonly topics: readonly (readonly (readonly number[])[])[];
   /** Partition numbers that cannot be reassigned. */
   readonly pinned?: readonly number[];
+  /** Partition sizes in MB, dealt out in order and repeated. */
+  readonly sizes?: readonly number[];
 }
 
-function buildCluster({ racks, topics, inactive = [], pinned = [] }: LayoutSpec): DescribedCluster {
+function buildCluster({
+  racks,
+  topics,
+  inactive = [],
+  pinned = [],
+  sizes,
+}: LayoutSpec): DescribedCluster {
+  let dealt = 0;
   return {
     brokers: racks.map((rack, i) => ({
       nodeId: nodeId(i + 1),
@@ -31,6 +40,7 @@ function buildCluster({ racks, topics, inactive = [], pinned = [] }: LayoutSpec)
         partition: partitionNumber(partition),
         replicas: replicas.map(nodeId),
         canMove: !pinned.includes(partition),
+        bytes: sizes && 1e6 * (sizes[dealt++ % sizes.length] ?? 0),
       })),
     ),
   };
@@ -76,6 +86,7 @@ function layouts(rack: fc.Arbitrary<string>, fixedFactor?: number): fc.Arbitrary
       topics: fc.array(topic, { maxLength: 8 }),
       inactive: fc.subarray(nodes),
       pinned: fc.subarray([0, 1, 2, 3]),
+      sizes: fc.array(fc.constantFrom(0, 1, 3, 30, 100, 1_000)),
     });
   });
 }
@@ -229,6 +240,36 @@ describe('replica balancing plan', () => {
     const spec = { racks: ['a', 'b', 'b'], topics: [Array.from({ length: 4 }, () => [1, 2])] };
     const { brokers } = planSpread(buildCluster(spec));
     expect(brokers.map((item) => item.replicasAfter)).toEqual([4, 2, 2]);
+  });
+});
+
+describe('balancing by size', () => {
+  const racks = ['', '', '', ''];
+  const partitions = Array.from({ length: 16 }, (_, i) => [1 + (i % 4)]);
+  const skewed = { racks, topics: [partitions], sizes: [28, 5, 5, 5] };
+
+  it.each([
+    ['one topic', [partitions]],
+    ['many topics', partitions.map((replicas) => [replicas])],
+  ])('evens out the bytes of %s although the counts are balanced', (_, topics) => {
+    const { brokers, moves } = planSpread(buildCluster({ ...skewed, topics }));
+    expect(brokers.map(({ bytes }) => bytes)).toEqual([112e6, 20e6, 20e6, 20e6]);
+    expect(brokers.map(({ bytesAfter }) => bytesAfter)).toEqual([43e6, 43e6, 43e6, 43e6]);
+    expect(moves).toHaveLength(6);
+  });
+
+  it.each([
+    ['brokers differ by less than a fifth', [115, 100, 100, 100]],
+    ['all partitions are tiny', [0.2, 0, 0, 0]],
+    ['one partition outweighs all the others', [1_000, ...Array<number>(15).fill(1)]],
+  ])('copies nothing if %s', (_, sizes) => {
+    expect(planSpread(buildCluster({ ...skewed, sizes })).moves).toEqual([]);
+  });
+
+  it('does not take a partition of unknown size for an empty one', () => {
+    const { brokers, topics } = buildCluster(skewed);
+    const partly = topics.flat().map((item, i) => (i === 1 ? { ...item, bytes: undefined } : item));
+    expect(planSpread({ brokers, topics: [partly] }).moves).toEqual([]);
   });
 });
 

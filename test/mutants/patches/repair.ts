@@ -1,0 +1,181 @@
+/** Mutants of the rules of automatic repair. */
+import type { Mutant } from '../patch.ts';
+
+const tracker = 'controller/state/core/repair/repair-tracker.ts';
+const planner = 'controller/state/core/repair/repair.ts';
+const budget = 'controller/state/core/repair/disk-budget.ts';
+
+export const repairMutants: readonly Mutant[] = [
+  {
+    name: 'repair/skip-the-delay',
+    rule: 'B3.30',
+    breaks: 'A broker is replaced as soon as it is fenced.',
+    patches: [
+      {
+        file: tracker,
+        find: 'return clockMs - (fencedAtMs.get(node) ?? clockMs) >= afterMs;',
+        replace: 'return true;',
+      },
+    ],
+  },
+  {
+    name: 'repair/add-up-outages',
+    rule: 'B3.30',
+    breaks: 'The count continues although the broker was back.',
+    patches: [
+      {
+        file: tracker,
+        find: "state !== 'fenced' || intent !== 'serve') fencedAtMs.delete",
+        replace: "intent !== 'serve') fencedAtMs.delete",
+      },
+    ],
+  },
+  {
+    name: 'repair/count-maintenance',
+    rule: 'B3.30',
+    breaks: 'Time in maintenance counts towards the delay.',
+    patches: [
+      {
+        file: tracker,
+        find: "|| intent !== 'serve') fencedAtMs.delete",
+        replace: ') fencedAtMs.delete',
+      },
+    ],
+  },
+  {
+    name: 'repair/count-wide-outage',
+    rule: 'B3.30',
+    breaks: 'The last machine to return from a wide outage is lost at once.',
+    patches: [
+      {
+        file: tracker,
+        find: 'if (!isWideOutage(image)) tracker.clockMs',
+        replace: 'tracker.clockMs',
+      },
+    ],
+  },
+  {
+    name: 'repair/act-in-wide-outage',
+    rule: 'B3.30',
+    breaks: 'Repairs start while over a third of the machines are down.',
+    patches: [{ file: planner, find: '&& !isWideOutage(image)', replace: '' }],
+  },
+  {
+    name: 'repair/act-without-leader',
+    rule: 'B3.31',
+    breaks: 'A leaderless partition is reassigned.',
+    patches: [
+      {
+        file: planner,
+        find: "if (partition.leader === undefined) return 'leaderless';",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'repair/replace-reassignment',
+    rule: 'B3.31',
+    breaks: "A repair replaces an operator's reassignment.",
+    patches: [
+      {
+        file: planner,
+        find: "if (partition.adding.length > 0) return 'reassigning';",
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'repair/cancel-reassignment',
+    rule: 'B3.31',
+    breaks: "An operator's reassignment is cancelled like a repair.",
+    patches: [
+      {
+        file: planner,
+        find: 'partition.isRepair && partition.adding.length > 0',
+        replace: 'partition.adding.length > 0',
+      },
+    ],
+  },
+  {
+    name: 'repair/share-a-machine',
+    rule: 'B3.32',
+    breaks: 'A rebuilt replica shares a machine with another.',
+    patches: [
+      {
+        file: planner,
+        find: 'mayHostReplica(brokers, others, nodeId)',
+        replace: '!others.includes(nodeId)',
+      },
+    ],
+  },
+  {
+    name: 'repair/share-a-rack',
+    rule: 'B3.32',
+    breaks: 'A brief outage of the best target costs rack diversity.',
+    patches: [{ file: planner, find: 'sameRack <= allowed', replace: 'true' }],
+  },
+  {
+    name: 'repair/use-drained-target',
+    rule: 'B3.32',
+    breaks: 'A drained broker receives replicas.',
+    patches: [{ file: planner, find: 'isStaying(image, node) &&', replace: '' }],
+  },
+  {
+    name: 'repair/use-degraded-target',
+    rule: 'B3.32',
+    breaks: 'A degraded broker receives replicas.',
+    patches: [{ file: planner, find: '!isDegraded(image, node) &&', replace: '' }],
+  },
+  {
+    name: 'repair/overbook-target',
+    rule: 'B3.32',
+    breaks: 'Copies that each fit fill their target together.',
+    patches: [{ file: budget, find: '> incoming + bytes', replace: '> bytes' }],
+  },
+  {
+    name: 'repair/start-all-at-once',
+    rule: 'B3.32',
+    breaks: 'Any number of repairs run at once.',
+    patches: [
+      { file: planner, find: "if (!this.#hasSlot(bytes ?? 0)) return 'queued';", replace: '' },
+    ],
+  },
+  {
+    name: 'repair/fill-target',
+    rule: 'B3.33',
+    breaks: 'A copy continues although its target is nearly full.',
+    patches: [{ file: planner, find: 'this.#disks.isNearlyFull(node)', replace: 'false' }],
+  },
+  {
+    name: 'repair/cancel-before-in-sync',
+    rule: 'B3.33',
+    breaks: 'A repair is given up for a broker that has not caught up.',
+    patches: [
+      {
+        file: planner,
+        find: 'removing.every((node) => isr.includes(node))',
+        replace: 'removing.every((node) => isServing(this.#image, node))',
+      },
+    ],
+  },
+  {
+    name: 'repair/wait-for-lost-target',
+    rule: 'B3.33',
+    breaks: 'A repair waits for a lost target for ever.',
+    patches: [
+      { file: planner, find: 'adding.some((node) => this.#lost.includes(node))', replace: 'false' },
+    ],
+  },
+  {
+    name: 'repair/restart-at-once',
+    rule: 'B3.33',
+    breaks: 'A cancelled repair starts again at once.',
+    patches: [
+      {
+        file: planner,
+        find: "if (isPostponed(this.#tracker, hosted)) return 'postponed';",
+        replace: '',
+      },
+    ],
+  },
+];

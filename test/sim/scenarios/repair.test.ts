@@ -1,0 +1,135 @@
+import { describe, expect, it } from 'vitest';
+import { nodeId } from '../../../proto/model/ids.ts';
+import { isHealthy } from '../cluster/sim-cluster.ts';
+import type { ClusterSwarm } from '../cluster/swarm.ts';
+import { connectClient, createCluster, createScraper, writeSteadily } from './setup.ts';
+
+const both = 'broker,controller';
+const oneController = [both, 'broker', 'broker', 'broker'] as const;
+const threeControllers = [
+  'broker',
+  'broker',
+  'broker',
+  'broker',
+  'controller',
+  'controller',
+  'controller',
+] as const;
+
+/** Starts four brokers with one partition on brokers 1, 2 and 4. */
+async function start(roles: ClusterSwarm['roles'], afterMs: number, bytesPerSecond = 0) {
+  const settings = {
+    'auto-repair-after-ms': String(afterMs),
+    'reassignment-bytes-per-second': String(bytesPerSecond),
+  };
+  const { world, cluster } = createCluster(roles, { settings });
+  const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(1_500);
+  const client = await run(connectClient(cluster));
+  await run(client.admin.createTopic({ name: 't', assignment: [[1, 2, 4]] }));
+  const replicasAfter = async (ms: number) => {
+    await world.time.advance(ms);
+    return cluster.partitions()[0]?.state.replicas;
+  };
+  const notes = async () => (await run(client.admin.health())).notes.join(' ');
+  return { world, cluster, client, run, replicasAfter, notes };
+}
+
+describe('automatic repair', () => {
+  it('rebuilds a lost replica once there is room, and explains each stage', async () => {
+    const { world, cluster, client, run, replicasAfter, notes } = await start(oneController, 800);
+    const [controller, , target, lost] = cluster.nodes;
+    if (!controller || !target || !lost) throw new Error('expected four nodes');
+    await run(client.admin.createTopic({ name: 'other', assignment: [[1]] }));
+    target.disk.capacityBytes = target.disk.usedBytes + 3_000_000;
+    const producer = client.producer();
+    for (let i = 0; i < 4; i++)
+      await run(producer.send({ topic: 't', value: Buffer.alloc(700_000) }));
+    lost.kill();
+    await replicasAfter(400);
+    expect(await notes()).toContain('Not rebuilding 1 replica of broker 4: the broker has 800 ms');
+    await replicasAfter(1_000);
+    expect(await notes()).toContain('Cannot rebuild 1 replica of broker 4: the copy would fill');
+    expect(await createScraper(world)(controller, 'repair_replicas{state="blocked"}')).toBe(1);
+
+    target.disk.capacityBytes = 2 ** 40;
+    await replicasAfter(3_000);
+    expect(cluster.partitions().every(({ state }) => isHealthy(state))).toBe(true);
+    expect(await notes()).toContain('run "highwater cluster remove 4"');
+    for (const kind of ['repair-blocked', 'repair-started', 'repair-ended'])
+      expect(world.reached.get(kind), kind).toBe(1);
+
+    lost.start();
+    await replicasAfter(1_000);
+    expect(await run(client.admin.health())).toMatchObject({
+      status: 'healthy',
+      notes: ['Broker 4 has no replicas. Run "highwater cluster spread" to give it a share.'],
+    });
+  });
+
+  it('keeps counting across a controller failover', { tags: 'slow' }, async () => {
+    const { cluster, replicasAfter } = await start(threeControllers, 8_000);
+    cluster.node(4)?.kill();
+    expect(await replicasAfter(7_000)).toEqual([1, 2, 4]);
+    cluster.activeController?.kill();
+    expect(await replicasAfter(4_000)).toEqual([1, 2, 3]);
+  });
+
+  it('does not count time without a quorum', { tags: 'slow' }, async () => {
+    const { cluster, replicasAfter } = await start(threeControllers, 6_000);
+    cluster.node(4)?.kill();
+    await replicasAfter(1_000);
+    for (const from of [5, 6, 7])
+      for (const to of [5, 6, 7])
+        if (from !== to) cluster.world.network.cut(nodeId(from), nodeId(to));
+    await replicasAfter(10_000);
+    cluster.world.network.healAll();
+    expect(await replicasAfter(3_500)).toEqual([1, 2, 4]);
+    expect(await replicasAfter(7_000)).toEqual([1, 2, 3]);
+  });
+
+  it('gives a broker the full time again after the whole cluster restarts', {
+    tags: 'slow',
+  }, async () => {
+    const { cluster, replicasAfter } = await start(oneController, 5_000);
+    cluster.node(4)?.kill();
+    await replicasAfter(4_000);
+    for (const node of cluster.nodes) node.kill();
+    await replicasAfter(60_000);
+    for (const node of cluster.nodes.slice(0, 3)) node.start();
+    expect(await replicasAfter(4_500)).toEqual([1, 2, 4]);
+    expect(await replicasAfter(4_000)).toEqual([1, 2, 3]);
+  });
+
+  it('is throttled, yet catches up with writes that exceed the throttle', {
+    tags: 'slow',
+  }, async () => {
+    const { world, cluster, client, replicasAfter } = await start(oneController, 500, 500_000);
+    writeSteadily(world, client, 't', 100);
+    await replicasAfter(4_000);
+    cluster.node(4)?.kill();
+    expect(await replicasAfter(4_000)).toEqual([1, 2, 3, 4]);
+    expect(await replicasAfter(10_000)).toEqual([1, 2, 3]);
+  });
+});
+
+it('a spread plan weighs the sizes that brokers report', { tags: 'slow' }, async () => {
+  const { client, run, replicasAfter } = await start(oneController, 0);
+  const { admin } = client;
+  await run(admin.deleteTopic('t'));
+  const assignment = [1, 1, 2, 2, 3, 3, 4, 4].map((node) => [node]);
+  await run(admin.createTopic({ name: 'skewed', assignment }));
+  const producer = client.producer();
+  for (const partition of [0, 0, 1, 1])
+    await run(producer.send({ topic: 'skewed', partition, value: Buffer.alloc(700_000) }));
+  expect((await run(admin.planSpread({ ignoreSizes: true }))).moves).toEqual([]);
+  const { moves } = await run(admin.planSpread());
+  expect(moves).toHaveLength(2);
+  for (const { topic, partition, to } of moves)
+    await run(admin.reassignPartition({ topic, partition }, to));
+  await replicasAfter(2_000);
+  const again = await run(admin.planSpread());
+  expect(again.moves).toEqual([]);
+  expect(again.brokers[0]?.bytes).toBeCloseTo(1_400_000, -4);
+});
