@@ -81,6 +81,8 @@ export interface SpreadOptions extends RequestOptions {
 }
 
 const diskQueryTimeoutMs = 1_000;
+/** Balancing by size fills a broker's disk up to this share. */
+const maxDiskShare = 0.85;
 
 type AdminContext = Pick<ClientContext, 'calls' | 'metadata'>;
 
@@ -130,8 +132,14 @@ export async function fetchSpreadPlan(
   options?: SpreadOptions,
 ): Promise<SpreadPlan> {
   const view = await fetchView(context, options);
-  const reports = await fetchLogReports(context, options);
-  const plan = planSpread(toPlannerInput(view, hasOrExpectsLeader, reports), options?.ignoreSizes);
+  const [reports, maxBytes] = await Promise.all([
+    fetchLogReports(context, options),
+    fetchMaxBytes(context.calls, view, options),
+  ]);
+  const plan = planSpread(
+    toPlannerInput(view, hasOrExpectsLeader, reports, maxBytes),
+    options?.ignoreSizes,
+  );
   const allHaveLeaders = sortedTopics(view).every(({ partitions }) =>
     partitions.every(hasOrExpectsLeader),
   );
@@ -144,10 +152,33 @@ export async function fetchSpreadPlan(
   return { ...plan, leaderless };
 }
 
+/** Asks how many bytes each broker can hold. Leaves out those that do not say. */
+async function fetchMaxBytes(
+  calls: AdminCalls,
+  { brokers }: ClusterView,
+  options?: RequestOptions,
+): Promise<ReadonlyMap<NodeId, number>> {
+  const maxBytes = new Map<NodeId, number>();
+  const queries = [...brokers.values()]
+    .filter(({ fenced }) => !fenced)
+    .map(async (broker) => {
+      const { logBytes, diskFreeBytes, isDiskFull } = await calls.call(
+        adminService.describeBroker,
+        {},
+        diskQueryLimits(options),
+        () => addressOf(broker),
+      );
+      maxBytes.set(broker.nodeId, isDiskFull ? 0 : maxDiskShare * (logBytes + diskFreeBytes));
+    });
+  await Promise.allSettled(queries);
+  return maxBytes;
+}
+
 function toPlannerInput(
   view: ClusterView,
   hasSource: typeof hasOrExpectsLeader,
   reports?: Awaited<ReturnType<typeof fetchLogReports>>,
+  maxBytes?: ReadonlyMap<NodeId, number>,
 ): DescribedCluster {
   return {
     brokers: [...view.brokers.values()]
@@ -156,6 +187,7 @@ function toPlannerInput(
         nodeId,
         rack,
         machine,
+        maxBytes: maxBytes?.get(nodeId),
         isServing: !fenced && !draining,
       })),
     topics: sortedTopics(view).map(({ topicId, name, partitions }) => {
@@ -242,16 +274,19 @@ export async function findFullDisks(
   const targets = [...brokers.values()].filter(
     ({ nodeId, fenced }) => !fenced && nodes.includes(nodeId),
   );
-  const shortLimits = {
-    ...options,
-    timeoutMs: Math.min(options.timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
-  };
   const responses = await Promise.all(
     targets.map((broker) =>
       calls
-        .call(adminService.describeCluster, {}, shortLimits, () => addressOf(broker))
+        .call(adminService.describeCluster, {}, diskQueryLimits(options), () => addressOf(broker))
         .catch(() => undefined),
     ),
   );
   return targets.filter((_, i) => responses[i]?.isDiskFull === true).map(({ nodeId }) => nodeId);
+}
+
+function diskQueryLimits(options: RequestOptions = {}): RequestOptions {
+  return {
+    ...options,
+    timeoutMs: Math.min(options.timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
+  };
 }

@@ -163,6 +163,13 @@ groups:
           severity: warning
         annotations:
           summary: "A transaction has held back committed reads for more than five minutes. Run highwater transaction list --unfinished."
+      - alert: HighwaterRepairBlocked
+        expr: max(highwater_repair_replicas{state='blocked'}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The replicas of a broker that is down cannot be rebuilt. Run highwater cluster health for the reason."
       - alert: HighwaterHangingTransactionResolved
         expr: sum(increase(highwater_hanging_transactions_resolved_total[15m])) > 0
         for: 1m

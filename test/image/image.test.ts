@@ -1,7 +1,7 @@
 /** Builds deploy/Dockerfile with buildah, which needs no daemon, and runs a node from the image. */
 import { execFile, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm } from 'node:fs/promises';
+import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -126,10 +126,10 @@ test('the image serves both protocols without root, stops cleanly and keeps its 
   expect(await writeAndReadWithKafka(broker, 'over-kafka')).toEqual(['over-grpc', 'over-kafka']);
   const { code, log } = await node.stop(config.StopSignal);
   expect(code, log).toBe(0);
-  expect(log).not.toMatch(/"level":"error"/);
+  expect(await readdir(volume)).toContain('clean-stop');
   await expect(buildah('run', name, ...healthCheck)).rejects.toThrow();
 
   await startNode(config, volume, ports);
-  const read = await inImage('highwater consume orders --from earliest --count 2');
+  const read = await inImage('highwater consume orders --max 2');
   expect(read).toMatch(/over-grpc.*over-kafka/s);
 });

@@ -79,12 +79,13 @@ function bestExchange(
   { gainPerCopy, gainPerGap }: Thresholds,
 ): readonly Move[] | undefined {
   const gap = layout.bytes.get(heavy) - layout.bytes.get(light);
+  const room = (layout.maxBytes.get(light) ?? Infinity) - layout.bytes.get(light);
   let best: readonly Move[] | undefined;
   let bestGain = gainPerGap * gap;
   for (const moves of exchanges(layout, heavy, light, gap / 2)) {
     const [sent, returned] = [moves[0]?.bytes ?? 0, moves[1]?.bytes ?? 0];
     const gain = Math.min(sent - returned, gap - (sent - returned));
-    if (gain <= bestGain || gain < gainPerCopy * (sent + returned)) continue;
+    if (sent > room || gain <= bestGain || gain < gainPerCopy * (sent + returned)) continue;
     best = moves;
     bestGain = gain;
   }

@@ -14,6 +14,8 @@ export interface DescribedBroker {
   readonly machine?: string | undefined;
   /** Not fenced, drained or being removed. */
   readonly isServing: boolean;
+  /** The load beyond which balancing by size gives the broker nothing more, if known. */
+  readonly maxBytes?: number | undefined;
 }
 
 export interface DescribedPartition {
@@ -65,6 +67,7 @@ export interface TopicDraft extends BrokerLoad {
 export interface Layout extends BrokerLoad {
   readonly serving: readonly NodeId[];
   readonly racks: ReadonlyMap<NodeId, string>;
+  readonly maxBytes: ReadonlyMap<NodeId, number | undefined>;
   readonly machines: BrokerMachines<NodeId>;
   readonly topics: readonly TopicDraft[];
 }
@@ -76,6 +79,7 @@ export function createLayout({ brokers, topics }: DescribedCluster): Layout {
     ...clusterLoad,
     serving: brokers.filter(({ isServing }) => isServing).map(({ nodeId }) => nodeId),
     racks: new Map(brokers.map(({ nodeId, rack }) => [nodeId, rack])),
+    maxBytes: new Map(brokers.map(({ nodeId, maxBytes }) => [nodeId, maxBytes])),
     machines: new Map(brokers.map((broker) => [broker.nodeId, broker])),
     topics: topics.map((partitions) => {
       const topicLoad = emptyLoad();

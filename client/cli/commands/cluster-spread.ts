@@ -134,7 +134,7 @@ function printConclusion(
   successMessage: string,
 ): void {
   if (brokers.some(({ bytes }) => bytes === undefined))
-    output.note(
+    output.print(
       'Only counts were weighed, because no broker reported the size of some partitions.',
     );
   if (leaderless.length === 0) return output.print(successMessage);

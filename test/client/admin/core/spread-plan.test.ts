@@ -266,6 +266,12 @@ describe('balancing by size', () => {
     expect(planSpread(buildCluster({ ...skewed, sizes })).moves).toEqual([]);
   });
 
+  it('does not fill a small disk', () => {
+    const { brokers, topics } = buildCluster(skewed);
+    const limited = brokers.map((item, i) => (i === 1 ? { ...item, maxBytes: 40e6 } : item));
+    expect(planSpread({ brokers: limited, topics }).brokers[1]?.bytesAfter).toBe(20e6);
+  });
+
   it('does not take a partition of unknown size for an empty one', () => {
     const { brokers, topics } = buildCluster(skewed);
     const partly = topics.flat().map((item, i) => (i === 1 ? { ...item, bytes: undefined } : item));

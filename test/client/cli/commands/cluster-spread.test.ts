@@ -40,7 +40,7 @@ describe('highwater cluster spread', () => {
     const { code, out } = await spread('--dry-run');
     expect(code).toBe(0);
     expect(out).toMatch(/^TOPIC +PARTITION +FROM +TO\norders +0 +1,2 +/);
-    expect(out).toMatch(/\n3 +true +0 +4 +0 +2\n/);
+    expect(out).toMatch(/\n3 +true +0 +4 +0 +2 /);
     expect(new Set(assignments())).toEqual(new Set(['1,2']));
   });
 

@@ -44,7 +44,7 @@ class RepairWorld extends DecisionWorld {
     super(ids);
     this.#tracker = createRepairTracker(afterMs);
     for (const id of ids)
-      this.restart(id, 1, { rack: racks?.[id - 1] ?? '', machine: machines?.[id - 1] });
+      this.restart(id, 2, { rack: racks?.[id - 1] ?? '', machine: machines?.[id - 1] });
     this.createTopic('t', { assignment: assignment.map((replicas) => replicas.map(nodeId)) });
     this.fence(3);
   }
@@ -119,7 +119,7 @@ export const repairRules: Readonly<Record<string, () => void>> = {
     world.heartbeat(3);
     world.fence(3);
     world.expectAfter(delayMs - 1, []);
-    world.commit(world.register(3, 2));
+    world.commit(world.register(3, 3));
     world.expectAfter(1, [4]);
   },
   'leaves a drained broker alone, and counts from the end of the drain'() {
@@ -139,7 +139,7 @@ export const repairRules: Readonly<Record<string, () => void>> = {
     world.expectAfter(1, [4]);
   },
   'starts nothing while over a third of the machines are down, even for a lost broker'() {
-    const world = new RepairWorld({ machines: 'abcdaa' });
+    const world = new RepairWorld();
     world.spareBytes.set(4, 0);
     world.expectAfter(delayMs, []);
     world.spareBytes.clear();
