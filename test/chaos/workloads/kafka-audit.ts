@@ -38,6 +38,18 @@ export function auditKafka(
   ];
 }
 
+/** The committed records of a copy are those of the log, each exactly once. */
+export function* auditCopy(
+  log: readonly NumberedRecord[],
+  copy: readonly NumberedRecord[],
+  topic: string,
+): Generator<string> {
+  const missing = new Set(log.map(({ value }) => value));
+  for (const record of copy)
+    if (!missing.delete(record.value)) yield `surplus copy: ${format(record)} of ${topic}`;
+  for (const value of missing) yield `lost copy: value ${value} is not in ${topic}`;
+}
+
 function* auditLog(
   events: readonly KafkaEvent[],
   log: readonly NumberedRecord[],
