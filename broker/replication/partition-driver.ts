@@ -112,6 +112,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   /** Inputs that arrived during a step. Allocated on demand, since that is rare. */
   #queuedInputs: Input[] | undefined;
   #isStepping = false;
+  #roleSinceMs = 0;
   #isTicking = false;
   readonly #requests = new SequenceMap<PendingRequest>();
   #listeners: Set<() => void> | undefined;
@@ -207,6 +208,10 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   get leaderEpoch(): LeaderEpoch | undefined {
     return this.state.metadata?.leaderEpoch;
+  }
+
+  get roleSinceMs(): number {
+    return this.#roleSinceMs;
   }
 
   get leadership(): Leadership | undefined {
@@ -483,6 +488,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
         const effects: Effect[] = [];
         step(this.state, next, effects);
         for (const effect of effects) this.#run(effect);
+        if (role !== this.state.role) this.#roleSinceMs = this.nowMs;
         const isSame = role === this.state.role && wasCovered === isCoveredByLease(this.state);
         if (!isSame || next.kind === 'open-responded') this.#notifyListeners();
       }

@@ -49,6 +49,8 @@ export interface Partition {
   /** Defined while this replica is the leader; the same object for the whole epoch. */
   readonly leadership: Leadership | undefined;
   readonly isLeader: boolean;
+  /** When this replica last changed its role, on the scale of `clock.now()`. */
+  readonly roleSinceMs: number;
   readonly isInIsr: boolean;
   /** A stopped replica never restarts. A new `Partition` may replace it. */
   readonly isStopped: boolean;

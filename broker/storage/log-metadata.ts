@@ -236,14 +236,14 @@ function decodeEpochs(bytes: Buffer): EpochHistory {
   return epochs;
 }
 
-const snapshotFlags = { hasTransactions: 1, hasForgotten: 2 } as const;
+const hasTransactionsFlag = 1;
 const snapshotHeaderBytes = 22;
 
 /**
  * | bytes | field |
  * |---|---|
  * | 1 | version, 1 |
- * | 1 | flags: 1 the log has held a transaction, 2 producers were forgotten |
+ * | 1 | flags: 1 the log has held a transaction |
  * | 8, 8 | end offset covered, largest timestamp in the log |
  * | 4 | number of producers |
  * | … | only with flag 1: the transactions, as in `encodeTransactions` |
@@ -254,9 +254,7 @@ export function encodeProducers(snapshot: ProducerSnapshot): Buffer {
   const { producers, transactions } = snapshot;
   const header = Buffer.allocUnsafe(snapshotHeaderBytes);
   header[0] = version;
-  header[1] =
-    (transactions === undefined ? 0 : snapshotFlags.hasTransactions) |
-    (snapshot.hasForgotten ? snapshotFlags.hasForgotten : 0);
+  header[1] = transactions === undefined ? 0 : hasTransactionsFlag;
   writeInt64(header, snapshot.endOffset, 2);
   writeInt64(header, snapshot.largestTimestamp, 10);
   header.writeUInt32BE(producers.count, 18);
@@ -273,10 +271,10 @@ export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
   if (end < snapshotHeaderBytes || bytes[0] !== version || !hasValidChecksum(bytes))
     return undefined;
   const body = bytes.subarray(snapshotHeaderBytes, end);
-  const has = (flag: number): boolean => (bytes.readUInt8(1) & flag) !== 0;
-  const section = has(snapshotFlags.hasTransactions)
-    ? decodeTransactions(body)
-    : { transactions: undefined, rest: body };
+  const section =
+    (bytes.readUInt8(1) & hasTransactionsFlag) !== 0
+      ? decodeTransactions(body)
+      : { transactions: undefined, rest: body };
   if (section === undefined) return undefined;
   const producers = { count: bytes.readUInt32BE(18), bytes: section.rest };
   if (!isWellFormed(producers)) return undefined;
@@ -284,7 +282,6 @@ export function decodeProducers(bytes: Buffer): ProducerSnapshot | undefined {
     endOffset: readTrustedInt64(bytes, 2),
     largestTimestamp: readTrustedInt64(bytes, 10),
     producers,
-    hasForgotten: has(snapshotFlags.hasForgotten) || undefined,
     transactions: section.transactions,
   };
 }

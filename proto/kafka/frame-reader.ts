@@ -7,25 +7,47 @@ const chunkOverheadBytes = 256;
 
 /**
  * Splits a byte stream into length-prefixed frames. Memory grows only with the bytes received,
- * never with the length that a frame declares.
+ * never with the length that a frame declares, unless the owner calls `preallocate`.
  */
 export class FrameReader {
   readonly #chunks = new Queue<Buffer>();
   #bufferedBytes = 0;
   /** The length of the next frame, once its prefix has been consumed. */
   #frameBytes: number | undefined;
+  #preallocated: { readonly frame: Buffer; filled: number } | undefined;
 
   get isEmpty(): boolean {
     return this.#bufferedBytes === 0 && this.#frameBytes === undefined;
   }
 
+  /** The declared length of the frame that `next` found incomplete, or 0. */
+  get declaredBytes(): number {
+    return this.#frameBytes ?? 0;
+  }
+
+  get receivedBytes(): number {
+    return this.#bufferedBytes + (this.#preallocated?.filled ?? 0);
+  }
+
+  /** Excludes a preallocated frame. */
   get memoryBytes(): number {
     return this.#bufferedBytes + chunkOverheadBytes * this.#chunks.length;
   }
 
   push(chunk: Buffer): void {
-    this.#chunks.push(chunk);
-    this.#bufferedBytes += chunk.length;
+    const target = this.#preallocated;
+    const copied = target === undefined ? 0 : chunk.copy(target.frame, target.filled);
+    if (target !== undefined) target.filled += copied;
+    if (copied === chunk.length) return;
+    this.#chunks.push(copied === 0 ? chunk : chunk.subarray(copied));
+    this.#bufferedBytes += chunk.length - copied;
+  }
+
+  /** Assembles the incomplete frame as it arrives, which avoids a long copy and twice the memory. */
+  preallocate(): void {
+    const frame = Buffer.allocUnsafe(this.declaredBytes);
+    const filled = this.#take(Math.min(this.#bufferedBytes, frame.length)).copy(frame);
+    this.#preallocated = { frame, filled };
   }
 
   /** Returns the next frame if it is complete. Throws as soon as it declares over `maxBytes`. */
@@ -38,13 +60,16 @@ export class FrameReader {
         'MESSAGE_TOO_LARGE',
         `a Kafka frame declares ${length} bytes, but the limit is ${maxBytes}; the client may be using another protocol, or TLS on a plaintext port`,
       );
-    if (this.#bufferedBytes < length) return undefined;
+    if (this.receivedBytes < length) return undefined;
+    const frame = this.#preallocated?.frame ?? this.#take(length);
     this.#frameBytes = undefined;
-    return this.#take(length);
+    this.#preallocated = undefined;
+    return frame;
   }
 
   clear(): void {
     this.#chunks.clear();
+    this.#preallocated = undefined;
     this.#bufferedBytes = 0;
     this.#frameBytes = undefined;
   }

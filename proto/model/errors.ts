@@ -131,6 +131,10 @@ export const errorTable = {
     outcome: 'maybe-written',
     description: 'The batch is already stored, but its base offset is no longer known.',
   },
+  SEQUENCE_REUSED: permanent(
+    'ABORTED',
+    'The sequence number belongs to a batch of an aborted transaction. Start a new producer epoch.',
+  ),
   PRODUCER_FENCED: permanent('FAILED_PRECONDITION', 'A newer epoch of this producer exists.'),
   UNKNOWN_PRODUCER: permanent(
     'FAILED_PRECONDITION',

@@ -93,6 +93,12 @@ export const limits = {
    * so the limit grows with the cluster: one request can list every partition, each under its own topic.
    */
   maxKafkaRequestElements: { base: 25_000, perPartition: 2 },
+  /** The size of a produce request, as in Kafka. Other requests have `maxRpcMessageBytes`. */
+  maxKafkaProduceBytes: 100 * MiB,
+  /** Memory of all produce requests over `maxRpcMessageBytes`. Further ones wait in their sockets. */
+  maxKafkaLargeRequestsBytes: 128 * MiB,
+  /** While such requests wait, one that arrives too slowly to complete in this time is dropped. */
+  maxKafkaContendedTransferMs: 30_000,
   /** Produce requests in flight per connection, and their bytes. Above either, reading pauses. */
   maxKafkaPipelinedRequests: 1024,
   maxKafkaPipelinedBytes: 16 * MiB,

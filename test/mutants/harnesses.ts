@@ -20,6 +20,7 @@ import type * as Partition from '../scenario/replication/random-partition-run.ts
 import type * as Transcript from '../scenario/replication/transcript.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
+import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
@@ -161,6 +162,14 @@ export const harnesses: readonly Harness[] = [
         ends.every((end) => end === count),
         `B3.16 ${count} records were acknowledged, but the logs end at ${ends.join(', ')}`,
       );
+    }),
+  },
+  {
+    name: 'kafka-sequences',
+    areas: ['sequence'],
+    lastSeed: 1,
+    load: loader<typeof Sequences>('test/sim/scenarios/kafka-sequences.ts', async (module) => {
+      for (const run of Object.values(module.sequenceScenarios)) await run();
     }),
   },
   {

@@ -15,6 +15,8 @@ export interface DeleteRecordsRequest {
 
 /** Followers' log start offsets change without notification. */
 const pollMs = 10;
+/** So does the last stable offset, when a replica has rebuilt the state of its transactions. */
+const markerPollMs = 250;
 
 /**
  * Deletes records on the leader, which passes the new log start offset to its followers. It
@@ -27,6 +29,16 @@ export async function deleteRecords(
   wait: Pick<WaitOptions, 'clock' | 'deadlineMs' | 'signal'>,
 ): Promise<{ logStartOffset: Offset }> {
   const { replica, leadership } = findLeader(partitions, request, 'delete');
+  const subscribe = (wake: () => void) => replica.onceChanged(wake);
+  const waitAsLeader = (condition: () => boolean): Promise<boolean> =>
+    waitUntil(
+      () => {
+        if (replica.leadership?.epoch === leadership.epoch) return condition();
+        const message = `the leader of ${request.topic}/${request.partition} changed; retry the request`;
+        throw new HighwaterError('NOT_LEADER', message);
+      },
+      { ...wait, pollMs: markerPollMs, subscribe },
+    );
   const beforeOffset =
     request.beforeOffset === 'high-watermark' ? replica.latestOffset : request.beforeOffset;
   if (beforeOffset === undefined) throw highWatermarkUnknown();
@@ -37,9 +49,10 @@ export async function deleteRecords(
     const message = `cannot delete records before offset ${beforeOffset}: the high watermark is ${highWatermark}`;
     throw new HighwaterError('OFFSET_OUT_OF_RANGE', message, { details: { highWatermark } });
   }
-  // A rebuilt replica learns of open transactions only from their batches.
-  const { lastStableOffset } = replica;
-  if (beforeOffset > lastStableOffset) {
+  // A rebuilt replica learns of open transactions only from their batches. A commit is acknowledged
+  // before its marker is written, so the transaction may already have ended for the client.
+  if (!(await waitAsLeader(() => replica.lastStableOffset >= beforeOffset))) {
+    const { lastStableOffset } = replica;
     const message = `cannot delete records before offset ${beforeOffset} until the transaction at offset ${lastStableOffset} has ended`;
     throw new HighwaterError('CONCURRENT_TRANSACTIONS', message, { details: { lastStableOffset } });
   }
@@ -57,7 +70,6 @@ export async function deleteRecords(
     starts = replica.electableLogStarts();
     return Math.min(...starts.values()) >= beforeOffset;
   };
-  const subscribe = (wake: () => void) => replica.onceChanged(wake);
   if (await waitUntil(isDeletedEverywhere, { ...wait, pollMs, subscribe })) {
     // Another deletion may have gone further on the leader than on the followers.
     return {

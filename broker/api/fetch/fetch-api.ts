@@ -1,6 +1,7 @@
 import { type Failure, failureToError } from '../../../proto/model/failure.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { Admission } from '../admission.ts';
 import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
@@ -92,6 +93,11 @@ export class FetchApi {
       else results[index] = unreadable(read, denial);
     });
     return results;
+  }
+
+  /** Waits as a fetch does that finds no records, so that its client does not poll in a tight loop. */
+  idle({ signal }: RequestContext, waitMs: number): Promise<void> {
+    return sleep(this.#options.clock, waitMs, signal);
   }
 
   /** Opens a stream that pushes records under credit-based flow control. */

@@ -12,8 +12,9 @@ import {
   type TopicRef,
 } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
+import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import {
@@ -128,6 +129,7 @@ export interface GroupDescription extends GroupRoster {
 }
 
 export const maxOffsetMetadataLength = 4_096;
+const markerWaitMs = 2_000;
 
 export class GroupApi {
   readonly #options: GroupApiOptions;
@@ -299,6 +301,7 @@ export class GroupApi {
     const { admission, coordinator } = this.#options;
     const { group } = request;
     this.#authorize(context, 'delete', group);
+    await this.#waitForMarkers(context, group);
     if (this.#completed.has(request)) return;
     const existed = await admission.audited(context, 'deleteGroup', request, () =>
       coordinator.shardFor(group).delete(group),
@@ -315,6 +318,7 @@ export class GroupApi {
   ): Promise<(Failure | undefined)[]> {
     const { coordinator, metadata } = this.#options;
     this.#authorize(context, 'delete', group);
+    await this.#waitForMarkers(context, group);
     const toFailure = (code: ErrorCode | undefined) => code && createFailure(code);
     const failures = partitions.map(
       (ref) => this.checkTopic(context, 'read', ref) ?? toFailure(lookupError(metadata.image, ref)),
@@ -341,6 +345,17 @@ export class GroupApi {
       admission.topicDenial(context, operation, ref) ??
       (topic === undefined ? createFailure('UNKNOWN_TOPIC') : undefined)
     );
+  }
+
+  /** Gives a stopped application's last transaction time to end: its commit precedes its markers. */
+  async #waitForMarkers(context: RequestContext, group: string): Promise<void> {
+    const { coordinator, clock } = this.#options;
+    await waitUntil(() => !coordinator.shardFor(group).awaitsOnlyMarkers(group), {
+      clock,
+      deadlineMs: Math.min(clock.now() + markerWaitMs, responseDeadline(context, clock)),
+      signal: context.signal,
+      pollMs: (elapsedMs) => 5 + elapsedMs / 4,
+    });
   }
 
   #authorize(context: RequestContext, operation: Operation, group: string): void {

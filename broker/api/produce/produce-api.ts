@@ -20,7 +20,8 @@ import {
 import { limits } from '../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { type BatchHeader, readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { isTransactional } from '../../../proto/records/control-batch.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
@@ -50,6 +51,7 @@ import {
 } from './append-gate.ts';
 import { type AwaitStoredRequest, type AwaitStoredResult, awaitStored } from './await-stored.ts';
 import { acceptRecords, validateHeader } from './batch-acceptance.ts';
+import { RetryOrder, type SequencedBatch } from './core/retry-order.ts';
 import type {
   PartitionWrite,
   ProduceRequest,
@@ -62,7 +64,6 @@ import {
   ProduceSession,
   quotaBytes,
 } from './produce-session.ts';
-import { ResumingProducers } from './resuming-producers.ts';
 import { ValidationQueue } from './validation-queue.ts';
 
 export interface ProduceApiOptions {
@@ -85,7 +86,9 @@ interface AppendPlan {
   readonly writer: Writer;
   readonly acks: ProduceRequest['acks'];
   readonly usesTopicAcks: boolean;
-  readonly resumesProducers: boolean;
+  /** By write, the batches that `RetryOrder` follows. */
+  readonly sequenced: readonly (SequencedBatch | undefined)[] | undefined;
+  readonly overlapsLeaders: boolean;
   readonly waitsForBusyLog: boolean;
   readonly deadlineMs: number;
   isOverloaded: boolean;
@@ -126,6 +129,10 @@ const appended: AppendResult = { kind: 'appended' };
 const maxTimeoutMs = 120_000;
 /** A write takes up to 30 µs, so a request with more continues in a later tick. */
 const writesPerTurn = 1024;
+/** So does a request with more bytes, which all have to be checksummed and parsed. */
+const bytesPerTurn = limits.maxRpcMessageBytes;
+/** For this long after an election, batches may still be in flight to the previous leader. */
+const handoverMs = 60_000;
 const overloaded = {
   code: 'OVERLOADED',
   reason: 'too many writes on this connection are waiting for validation or acknowledgement',
@@ -143,14 +150,13 @@ export class ProduceApi {
    */
   readonly #retention = new RetentionDebt();
   readonly #validationQueue: ValidationQueue;
-  readonly #resumingProducers: ResumingProducers;
+  readonly #retryOrder = new RetryOrder();
   readonly #producerIds: ProducerIdAllocator;
 
   constructor(options: ProduceApiOptions) {
     this.#options = options;
     this.#producerIds = new ProducerIdAllocator(options.controller);
     this.#validationQueue = new ValidationQueue(options.clock);
-    this.#resumingProducers = new ResumingProducers(options.clock);
     this.#gate = new AppendGate(options.clock, (append, failure) => this.#finish(append, failure));
   }
 
@@ -252,18 +258,20 @@ export class ProduceApi {
     if (partitions.length === 0) return respond({ requestId, partitions: [] });
     this.#options.admission.quotas.produce.charge(writer.principal, quotaBytes(request));
     const complete = this.#collectResults(writer, requestId, partitions.length, respond);
+    const sequenced = request.resumesProducers ? partitions.map(toSequenced) : undefined;
     const plan: AppendPlan = {
       writer,
       acks,
       usesTopicAcks: request.usesTopicAcks === true,
-      resumesProducers: request.resumesProducers === true,
+      sequenced,
+      overlapsLeaders: request.overlapsLeaders === true,
       waitsForBusyLog: request.waitsForBusyLog === true,
       deadlineMs: this.#options.clock.now() + Math.min(request.timeoutMs, maxTimeoutMs),
       // A write with `acks=none` never waits, and its producer would not retry it.
       isOverloaded: acks !== 'none' && writer.pending.shouldReject,
       shouldCopy: this.#retention.shouldCopy,
       payload: request.payload ?? noPayload,
-      complete,
+      complete: sequenced === undefined ? complete : this.#orderRetries(sequenced, complete),
       nextIndex: 0,
       appendedBytes: 0,
       inspection: undefined,
@@ -307,12 +315,15 @@ export class ProduceApi {
   /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
   #appendRemaining(plan: AppendPlan, { partitions }: ProduceRequest): Obstacle | undefined {
     const turnEnd = plan.nextIndex + writesPerTurn;
+    let turnBytes = 0;
     for (
       let write = partitions[plan.nextIndex];
       write !== undefined;
       write = partitions[++plan.nextIndex]
     ) {
-      if (plan.nextIndex === turnEnd && !plan.isOverloaded) return { kind: 'turn' };
+      const isTurnOver = plan.nextIndex === turnEnd || turnBytes >= bytesPerTurn;
+      if (isTurnOver && !plan.isOverloaded) return { kind: 'turn' };
+      if (Buffer.isBuffer(write.data)) turnBytes += write.data.length;
       let { topicId } = write;
       let failure: Failure | undefined;
       try {
@@ -358,6 +369,33 @@ export class ProduceApi {
     };
   }
 
+  /** Returns a `complete` that first passes failures through `RetryOrder`. */
+  #orderRetries(
+    sequenced: readonly (SequencedBatch | undefined)[],
+    complete: CompleteWrite,
+  ): CompleteWrite {
+    return (index, result) => {
+      const batch = sequenced[index];
+      if (batch === undefined || result.failure === undefined) complete(index, result);
+      else
+        complete(index, { ...result, failure: this.#retryOrder.onFailure(batch, result.failure) });
+    };
+  }
+
+  /** Whether the log does not know the write's producer, and should accept its sequence anyway. */
+  #mayResume(plan: AppendPlan, replica: Partition, write: PartitionWrite, index: number): boolean {
+    const batch = plan.sequenced?.[index];
+    if (batch === undefined) return false;
+    const { header } = batch;
+    // With TV2, every transaction starts at sequence 0.
+    if (isTransactional(header) && !write.verifyOnly) return false;
+    if (header.baseSequence > 0 && knowsProducer(replica, header)) return false;
+    const nowMs = this.#options.clock.now();
+    const isNewLeader = replica.leaderEpoch !== 1 && nowMs - replica.roleSinceMs < handoverMs;
+    const mayOvertake = plan.overlapsLeaders || isNewLeader;
+    return this.#retryOrder.mayResume(batch, { topicId: replica.topicId, mayOvertake, nowMs });
+  }
+
   /** Validates one write and submits it, unless it must wait for something first. */
   #append(
     plan: AppendPlan,
@@ -373,7 +411,7 @@ export class ProduceApi {
       internalTopicFailure(topic.name) ?? checkLeaderEpoch(partitions, write, replica);
     if (failure !== undefined) return rejected(failure);
     const batch = toBatch(data, plan.shouldCopy, clock);
-    const mayResume = plan.resumesProducers && this.#resumingProducers.observe(replica, batch);
+    const mayResume = this.#mayResume(plan, replica, write, index);
     const sent = validateHeader(batch, hosted);
     if (sent.kind === 'error')
       return rejected(createFailure(sent.code, { message: sent.reason, outcome: 'not-written' }));
@@ -464,6 +502,24 @@ function isBusy({ isLeader, log }: Partition, header: BatchHeader): boolean {
   return (
     verdict === undefined || (verdict.kind === 'fresh' && !log.hasCapacityFor(header.byteLength))
   );
+}
+
+function knowsProducer({ log }: Partition, header: BatchHeader): boolean {
+  const verdict = log.checkSequence(header);
+  return verdict?.kind === 'rejected' ? verdict.code !== 'UNKNOWN_PRODUCER' : verdict !== undefined;
+}
+
+/** Describes an idempotent producer's write, without retaining its bytes. */
+function toSequenced({
+  topic,
+  topicId,
+  partition,
+  data,
+}: PartitionWrite): SequencedBatch | undefined {
+  if (!Buffer.isBuffer(data) || topic.length > limits.maxTopicNameBytes) return undefined;
+  const header = readBatchHeader(data, 0);
+  if (header.kind !== 'batch' || header.producerId < 0 || header.baseSequence < 0) return undefined;
+  return { topic, topicId, partition, header };
 }
 
 function toBatch(data: PartitionWrite['data'], shouldCopy: boolean, clock: Clock): Buffer {

@@ -14,9 +14,12 @@ export interface ProduceRequest {
   readonly usesTopicAcks?: boolean;
   /**
    * Lets a producer that a partition has forgotten continue its sequence. A retry of a forgotten batch
-   * is then written twice, so this is only for clients that cannot start a new epoch instead.
+   * is then written twice, so this is only for clients that cannot start a new epoch instead. It
+   * also makes a gap behind a refused batch retriable. See `RetryOrder`.
    */
   readonly resumesProducers?: boolean;
+  /** Whether the client may write to a new leader while earlier batches are in flight to the old one. */
+  readonly overlapsLeaders?: boolean;
   /** Set by a listener that waits for the quota with a `Throttle`, to keep its requests in order. */
   readonly hasPassedThrottle?: boolean;
   /**

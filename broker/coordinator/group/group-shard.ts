@@ -14,6 +14,7 @@ import {
   type GroupState,
   type Groups,
   type Member,
+  memberCount,
   type PartitionKey,
   type PendingOffsets,
   replay,
@@ -248,6 +249,12 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   pendingOffsets(group: string, producer: ProducerId): PendingOffsets | undefined {
     this.checkReady();
     return this.state.get(group)?.pendingOffsets.get(producer);
+  }
+
+  /** Whether the group has no members, but offsets that await a transaction's marker. */
+  awaitsOnlyMarkers(group: string): boolean {
+    const state = this.#open(group);
+    return state.pendingOffsets.size > 0 && memberCount(state) === 0;
   }
 
   /** Commits or discards a producer's pending offsets. */

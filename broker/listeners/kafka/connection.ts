@@ -7,7 +7,8 @@
  * appended in order and only their acknowledgements wait.
  *
  * The socket is not read while a complete request is waiting to start, so a client that sends too
- * fast or reads too slowly is blocked by TCP instead of using memory.
+ * fast or reads too slowly is blocked by TCP instead of using memory. The same goes for a large
+ * request that waits for its memory.
  */
 import { FrameReader } from '../../../proto/kafka/frame-reader.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
@@ -20,11 +21,13 @@ import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
 import type { Throttle } from '../../api/quotas.ts';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
+import type { LargeRequest, LargeRequests } from './large-requests.ts';
 import type { KafkaPeer, Releasable } from './router.ts';
 import { SaslSession } from './sasl-session.ts';
 
 interface ConnectionOptions extends DispatcherOptions, PortResources {
   readonly serial: number;
+  readonly largeRequests: LargeRequests;
   /** `error` is undefined unless the broker dropped the connection because of a problem. */
   onClosed(error: HighwaterError | undefined): void;
 }
@@ -41,6 +44,8 @@ interface InFlightRequest {
 
 /** The approximate memory of a queued write, which dominates when responses are small. */
 const writeOverheadBytes = 1024;
+/** A large request cannot reserve memory before this much of it has arrived. */
+const minReservingBytes = 64 * 1024;
 
 export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly host: string;
@@ -68,6 +73,8 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #waiting: { readonly frame: Buffer; readonly isPipelined: boolean } | undefined;
   /** Holds back produce requests while the client is over its quota. */
   readonly #throttle: Throttle;
+  /** The oldest request, from when it asks for a reservation until its response. */
+  #large: LargeRequest | undefined;
   #inFlightBytes = 0;
   #isScheduled = false;
   #isAdvancing = false;
@@ -184,13 +191,58 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
       this.#options.schedule(this.#onScheduled);
       this.#readFrame();
     }
+    const { largeRequests } = this.#options;
+    if (this.#needsReservation && this.#inFlight.length === 0) this.#reserve();
     this.#isAdvancing = false;
-    this.#receivedMemory.set(this.#frames.memoryBytes + (this.#waiting?.frame.length ?? 0));
+    const isReserved = largeRequests.isGranted(this.#large) && this.#inFlight.length === 0;
+    const waitingBytes = isReserved ? 0 : (this.#waiting?.frame.length ?? 0);
+    this.#receivedMemory.set(this.#frames.memoryBytes + waitingBytes);
     if (this.#state === 'ending' && !this.#owesResponses && !this.#isScheduled) this.#close();
     if (this.#state === 'disconnected' && !this.#isPipelining) this.#close();
     if (this.#state === 'closed') return;
-    this.#socket.setPaused(this.#waiting !== undefined);
+    this.#socket.setPaused(
+      this.#waiting !== undefined || this.#needsReservation || largeRequests.isWaiting(this.#large),
+    );
     this.#timer.arm(this.#timeoutAtMs());
+  }
+
+  /**
+   * Whether the incomplete frame must ask for a reservation before more of it is read. It starts in
+   * the shared budget while that has room, so that a sender that stalls early holds up nobody.
+   */
+  get #needsReservation(): boolean {
+    if (this.#frames.declaredBytes <= limits.maxRpcMessageBytes) return false;
+    if (this.#large !== undefined && this.#inFlight.length === 0) return false;
+    const { used, limit } = this.#options.requestBudget;
+    const allowance = used < limit / 4 ? limits.maxRpcMessageBytes / 4 : minReservingBytes;
+    return this.#frames.receivedBytes >= allowance;
+  }
+
+  #reserve(): void {
+    const bytes = this.#frames.declaredBytes;
+    const isComplete = (): boolean => this.#waiting !== undefined || this.#inFlight.length > 0;
+    this.#large = {
+      bytes,
+      receivedBytes: () => (isComplete() ? bytes : this.#frames.receivedBytes),
+      onGranted: () => {
+        this.#progressAtMs = this.#options.clock.now();
+        if (!isComplete()) this.#frames.preallocate();
+        this.#advance();
+      },
+      onRevoked: () => {
+        // From here on, the shared budget or the produce path accounts for a complete request.
+        if (isComplete()) return this.#advance();
+        const message = `the client was too slow to send a request of ${bytes} bytes while others waited for memory; send smaller requests`;
+        this.#close(new HighwaterError('DEADLINE_EXCEEDED', message));
+      },
+    };
+    this.#options.largeRequests.reserve(this.#large);
+  }
+
+  #releaseReservation(): void {
+    const large = this.#large;
+    this.#large = undefined;
+    if (large !== undefined) this.#options.largeRequests.release(large);
   }
 
   #readFrame(): void {
@@ -198,7 +250,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     try {
       const frame = this.#frames.next(
         this.sasl.hasAuthenticated
-          ? limits.maxRpcMessageBytes
+          ? limits.maxKafkaProduceBytes
           : limits.maxKafkaUnauthenticatedBytes,
       );
       this.#waiting = frame && { frame, isPipelined: this.#dispatcher.isPipelined(frame) };
@@ -241,6 +293,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
       first = this.#inFlight.at(0)
     ) {
       this.#inFlight.shift();
+      this.#releaseReservation();
       this.#inFlightBytes -= first.frameBytes;
       this.#inFlightMemory.release(first.heldBytes);
       this.#send(first.response, first.borrowed);
@@ -262,7 +315,11 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #timeoutAtMs(): number {
     if (!this.sasl.hasAuthenticated) return this.openedAtMs + limits.maxKafkaAuthenticationMs;
     // The client is waiting for the broker, and requests have their own deadlines.
-    if (this.#inFlight.length > 0 || this.#throttle.isWaiting)
+    if (
+      this.#inFlight.length > 0 ||
+      this.#throttle.isWaiting ||
+      this.#options.largeRequests.isWaiting(this.#large)
+    )
       return this.#options.clock.now() + limits.maxKafkaTransferMs;
     return (
       this.#progressAtMs +
@@ -302,6 +359,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#waiting = undefined;
     this.#frames.clear();
     this.#inFlight.clear();
+    this.#releaseReservation();
     this.#receivedMemory.close();
     this.#inFlightMemory.close();
     this.#responseMemory.close();

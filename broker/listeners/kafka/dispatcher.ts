@@ -86,6 +86,11 @@ export class Dispatcher {
       if (apiKey !== apiVersionsApi.key) throw unsupported(header, route);
       return { decodedBytes: 0, response: Promise.resolve(encodeVersionFallback(correlationId)) };
     }
+    if (frame.length > limits.maxRpcMessageBytes && !route.handler.isPipelined)
+      throw new HighwaterError(
+        'MESSAGE_TOO_LARGE',
+        `a ${route.api.name} request has ${frame.length} bytes, but the limit is ${limits.maxRpcMessageBytes}; split the request`,
+      );
     const call = { route, header, request: readRequest(route.api, version, reader) };
     const response = route.handler.isPipelined ? this.#runPipelined(call) : this.#runAlone(call);
     return {

@@ -119,6 +119,8 @@ const produceErrorByCode = createMapping('REQUEST_TIMED_OUT', {
   OUT_OF_ORDER_SEQUENCE: 'OUT_OF_ORDER_SEQUENCE_NUMBER',
   // Never DUPLICATE_SEQUENCE_NUMBER, which clients report as a success.
   DUPLICATE_SEQUENCE: 'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  // Clients answer this by aborting the transaction and starting a new epoch.
+  SEQUENCE_REUSED: 'UNKNOWN_PRODUCER_ID',
   PRODUCER_FENCED: 'INVALID_PRODUCER_EPOCH',
   TRANSACTION_ABORTED: 'INVALID_PRODUCER_EPOCH',
   // A forgotten producer may resume, so this means that an earlier batch is missing.

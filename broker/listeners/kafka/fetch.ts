@@ -3,6 +3,7 @@
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { fetchApi } from '../../../proto/kafka/messages/records.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
+import type { Failure } from '../../../proto/model/failure.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
@@ -33,7 +34,10 @@ type PartitionResponse = ElementOf<ElementOf<Response['responses']>['partitions'
 interface PlannedRead extends PartitionRead {
   /** The follower that the client should read from instead. */
   readonly redirectTo?: NodeId | undefined;
-  /** Internal topics are listed, but their records are not in the formats that Kafka's tools parse. */
+  /**
+   * Internal topics appear empty. Their records are not in the formats that Kafka's tools parse, and
+   * an error would stop a consumer whose pattern matches them.
+   */
   readonly isInternal?: boolean;
 }
 
@@ -65,7 +69,9 @@ function waitMs({ minBytes, maxWaitMs }: Request): number {
 
 async function fetch(api: BrokerApi, context: KafkaContext, request: Request): Promise<Response> {
   if (request.sessionEpoch > 0) return { errorCode: kafkaErrors.FETCH_SESSION_ID_NOT_FOUND };
-  const reads = planReads(api.routing, request);
+  const planned = planReads(api.routing, request);
+  const reads = planned.filter(({ isInternal }) => !isInternal);
+  if (reads.length === 0 && planned.length > 0) await api.fetch.idle(context, waitMs(request));
   const maxBytes = Math.min(Math.max(1, request.maxBytes), maxFetchBytes);
   const first = firstInTurn(reads, lastServed.get(context.peer));
   const partitions = rotate(reads, first);
@@ -84,13 +90,18 @@ async function fetch(api: BrokerApi, context: KafkaContext, request: Request): P
   context.peer.releaseAfterResponse(borrowed);
   const served = partitions[results.findLastIndex(({ batchBytes }) => batchBytes > 0)];
   if (served !== undefined) lastServed.set(context.peer, served);
-  const nextRead = resultReader(reads);
+  const nextRead = resultReader(planned);
   const nextResult = resultReader(rotate(results, -first));
   const hints = new LeaderHints(api.routing, context.listener);
   const responses = request.topics.map(({ topic, topicId, partitions }) => ({
     topic,
     topicId,
-    partitions: partitions.map(() => partitionResponse(nextRead(), nextResult(), hints)),
+    partitions: partitions.map(() => {
+      const read = nextRead();
+      return read.isInternal
+        ? emptyPartition(read, api.admission.topicDenial(context, 'read', read))
+        : partitionResponse(read, nextResult(), hints);
+    }),
   }));
   return { responses, nodeEndpoints: hints.endpoints() };
 }
@@ -149,7 +160,6 @@ function partitionResponse(
   hints: LeaderHints,
 ): PartitionResponse {
   const { partition, failure, highWatermark, logStartOffset } = data;
-  if (read.isInternal) return failedPartition(partition, kafkaErrors.TOPIC_AUTHORIZATION_FAILED);
   // Clients discard records that come with an error. The next fetch will report it.
   if (failure !== undefined && data.batchBytes === 0) {
     const { errorCode } = lookupError(fetchError, failure, read.topicId !== noTopicId);
@@ -167,6 +177,14 @@ function partitionResponse(
     preferredReadReplica: read.redirectTo,
     records: data.batches,
   };
+}
+
+function emptyPartition(
+  { partition }: PlannedRead,
+  denial: Failure | undefined,
+): PartitionResponse {
+  if (denial !== undefined) return failedPartition(partition, fetchError(denial).errorCode);
+  return { partitionIndex: partition, highWatermark: 0, lastStableOffset: 0, logStartOffset: 0 };
 }
 
 function failedPartition(partitionIndex: number, errorCode: number): PartitionResponse {

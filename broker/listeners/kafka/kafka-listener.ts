@@ -8,17 +8,20 @@ import type {
 } from '../../../proto/runtime/socket.ts';
 import { KafkaConnection } from './connection.ts';
 import type { DispatcherOptions } from './dispatcher.ts';
+import { LargeRequests } from './large-requests.ts';
 
 /** Serves Kafka's protocol on the client port, and tracks its connections. */
 export class KafkaListener implements SocketProtocol {
   readonly #options: DispatcherOptions;
   readonly #logger: RateLimitedLogger;
   readonly #connections = new Set<KafkaConnection>();
+  readonly #largeRequests: LargeRequests;
   #acceptedCount = 0;
   #onLastClosed: (() => void) | undefined;
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
+    this.#largeRequests = new LargeRequests(options.clock);
     this.#logger = new RateLimitedLogger(options.logger, options.clock, { windowMs: 10_000 });
   }
 
@@ -27,6 +30,7 @@ export class KafkaListener implements SocketProtocol {
     const connection = new KafkaConnection(socket, {
       ...this.#options,
       ...resources,
+      largeRequests: this.#largeRequests,
       serial: this.#acceptedCount++,
       onClosed: (error) => {
         this.#connections.delete(connection);

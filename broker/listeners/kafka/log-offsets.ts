@@ -4,7 +4,7 @@ import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../proto/kafka/me
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure } from '../../../proto/model/failure.ts';
-import { leaderEpoch } from '../../../proto/model/offset.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { OffsetQuery, OffsetResult } from '../../api/fetch/offsets-api.ts';
 import { fetchError } from './errors.ts';
@@ -29,14 +29,19 @@ const noRecord = Number.MAX_SAFE_INTEGER;
 /** The replica ID with which Kafka's tools ask a follower for its offsets. */
 const debuggingReplicaId = -2;
 
-export function registerLogOffsets(router: KafkaRouter, { offsets }: BrokerApi): void {
+export function registerLogOffsets(router: KafkaRouter, { offsets, routing }: BrokerApi): void {
   router.register(listOffsetsApi, {
     async handle(context, request) {
       const level = request.replicaId === debuggingReplicaId ? 'any' : 'leader';
-      return listResponse(
-        request,
-        resultReader(await offsets.list(context, listQueries(request), level)),
-      );
+      const queries = listQueries(request);
+      const nextQuery = resultReader(queries);
+      const nextResult = resultReader(await offsets.list(context, queries, level));
+      return listResponse(request, () => {
+        const [query, result] = [nextQuery(), nextResult()];
+        return result.failure === undefined && routing.isInternal(query)
+          ? inEmptyLog(query)
+          : result;
+      });
     },
     fail: (error, request) => listResponse(request, alwaysFailing(error)),
   });
@@ -48,6 +53,12 @@ export function registerLogOffsets(router: KafkaRouter, { offsets }: BrokerApi):
       ),
     fail: (error, request) => epochResponse(request, alwaysFailing(error)),
   });
+}
+
+/** The result for an internal topic, which Fetch presents as empty. */
+function inEmptyLog({ target }: OffsetQuery): ReturnType<NextResult> {
+  const isBound = target === 'earliest' || target === 'earliest-local' || target === 'latest';
+  return isBound ? { position: { offset: offset(0), leaderEpoch: leaderEpoch(0) } } : {};
 }
 
 function alwaysFailing(error: HighwaterError): NextResult {

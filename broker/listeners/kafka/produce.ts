@@ -23,7 +23,6 @@ import {
   toTopicRef,
 } from './partitions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter } from './router.ts';
-import { SequenceGaps } from './sequence-gaps.ts';
 import { producerError, toProducerIdentity } from './transactions.ts';
 
 type Request = RequestOf<typeof produceApi>;
@@ -48,7 +47,11 @@ const leaderAckTimeoutMs = 30_000;
 const maxThrottleTimeMs = 30_000;
 /** From this version on, a write adds its partition to the transaction (KIP-890). */
 const firstTv2Version = 12;
-const sequenceGaps = new WeakMap<KafkaPeer, SequenceGaps>();
+/**
+ * Older versions come from clients, such as kafkajs, with one batch in flight or one broker at a time.
+ * kafkajs must not be made to retry needlessly, because it then partitions its records anew.
+ */
+const firstOverlappingVersion = 8;
 
 export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
   router.register(produceApi, {
@@ -119,6 +122,7 @@ function produce(
     acks,
     usesTopicAcks: acks === 'leader',
     resumesProducers: true,
+    overlapsLeaders: context.version >= firstOverlappingVersion,
     hasPassedThrottle: true,
     waitsForBusyLog: true,
     timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
@@ -130,10 +134,8 @@ function produce(
   const throttleTimeMs = Math.floor(
     Math.min(api.admission.quotas.produce.delayMs(context.principal), maxThrottleTimeMs),
   );
-  const gaps = sequenceGaps.get(peer) ?? new SequenceGaps();
-  sequenceGaps.set(peer, gaps);
   const hints = new LeaderHints(api.routing, context.listener);
-  return respond(pending, outline, { hints, gaps }, throttleTimeMs);
+  return respond(pending, outline, hints, throttleTimeMs);
 }
 
 /** The part of the request frame from its first batch to its last. */
@@ -160,17 +162,16 @@ async function closeOnFailure(
 async function respond(
   pending: Promise<ProduceResponse>,
   outline: readonly TopicOutline[],
-  { hints, gaps }: { hints: LeaderHints; gaps: SequenceGaps },
+  hints: LeaderHints,
   throttleTimeMs: number,
 ): Promise<Response> {
   const nextResult = resultReader((await pending).partitions);
   const responses = outline.map(({ name, topicId, partitionCount }) => ({
     name,
     topicId,
-    partitionResponses: Array.from({ length: partitionCount }, () => {
-      const response = partitionResponse(nextResult(), topicId !== zeroUuid, hints);
-      return gaps.explain(name || topicId, response);
-    }),
+    partitionResponses: Array.from({ length: partitionCount }, () =>
+      partitionResponse(nextResult(), topicId !== zeroUuid, hints),
+    ),
   }));
   return { responses, throttleTimeMs, nodeEndpoints: hints.endpoints() };
 }

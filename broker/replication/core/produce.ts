@@ -11,7 +11,7 @@ import { type Offset, offsetAfter } from '../../../proto/model/offset.ts';
 import { lastEpoch } from './divergence.ts';
 import type { Effect } from './effects.ts';
 import type { Produce } from './inputs.ts';
-import { mayBeReplaced } from './leadership-transfer.ts';
+import { isCoveredByLease, mayBeReplaced } from './leadership-transfer.ts';
 import { countCopies } from './metadata.ts';
 import { maybePropose } from './proposals.ts';
 import type { Leader, PartitionState, Waiter } from './state.ts';
@@ -38,16 +38,23 @@ function checkProduce(
 ): ErrorCode | undefined {
   const { acks, verdict } = produce;
   const settings = state.metadata?.settings;
-  if (verdict.kind === 'rejected') return verdict.code;
+  if (verdict.kind === 'rejected' && holdsOnStaleLog(verdict.code)) return verdict.code;
   if (leader.transfer !== undefined) return 'LEADER_NOT_AVAILABLE';
   if (lacksLease(state, acks)) return 'LEASE_LOST';
   if (mayBeReplaced(leader) && mayAckAlone(state, acks)) return 'LEADER_NOT_AVAILABLE';
   if (acks === 'semi-sync' && settings?.semiSyncReplicas === 0) return 'SEMI_SYNC_DISABLED';
   if (acks === 'all' && isBelowMinIsr(state, leader)) return 'NOT_ENOUGH_REPLICAS';
+  // Clients treat a gap as fatal, and a deposed leader lacks what its successor has acknowledged.
+  if (verdict.kind === 'rejected') return isCoveredByLease(state) ? verdict.code : 'LEASE_LOST';
   if (produce.expectedOffset !== undefined && produce.expectedOffset !== state.log.end) {
     return 'OFFSET_MISMATCH';
   }
   return produce.isDiskFull ? 'DISK_FULL' : undefined;
+}
+
+/** Whether a producer's rejection rests on what the log contains, rather than on what it lacks. */
+function holdsOnStaleLog(code: ErrorCode): boolean {
+  return code === 'DUPLICATE_SEQUENCE' || code === 'PRODUCER_FENCED' || code === 'SEQUENCE_REUSED';
 }
 
 function append(state: PartitionState, leader: Leader, produce: Produce, effects: Effect[]): void {

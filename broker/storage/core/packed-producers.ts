@@ -14,6 +14,9 @@
 import { shrinkToFit } from '../../../proto/model/buffer-retention.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
 
+/** Replaces the base offset of a batch whose transaction was aborted. */
+export const abortedOffset = -1;
+
 /** One of a producer's recent batches, kept to recognize retries. */
 export interface RememberedBatch {
   readonly firstSequence: number;

@@ -22,6 +22,7 @@ import {
 } from '../../../proto/records/control-batch.ts';
 import { replacesMarkers } from '../../../proto/records/empty-batch.ts';
 import {
+  abortedOffset,
   noProducers,
   type PackedProducers,
   PackedProducerTable,
@@ -49,7 +50,7 @@ export interface ProducerBatch {
   readonly maxTimestamp: number;
   /** Absent means that no attribute is set. */
   readonly attributes?: number;
-  /** Accepts any sequence from a producer that the log may have forgotten, as Kafka's clients expect. */
+  /** Accepts any sequence from a producer that the log does not know, as Kafka's clients expect. */
   readonly mayResume?: boolean;
 }
 
@@ -61,8 +62,6 @@ export interface ProducerSnapshot {
   readonly producers: PackedProducers;
   /** Absent if the log has never held a transaction. */
   readonly transactions?: TransactionSnapshot | undefined;
-  /** Set once any producer has expired or been evicted. */
-  readonly hasForgotten?: true | undefined;
 }
 
 /** A producer's state in one partition, as Kafka's DescribeProducers reports it. */
@@ -85,6 +84,7 @@ export type SequenceVerdict =
 export type ProducerRejection =
   | 'OUT_OF_ORDER_SEQUENCE'
   | 'DUPLICATE_SEQUENCE'
+  | 'SEQUENCE_REUSED'
   | 'PRODUCER_FENCED'
   | 'UNKNOWN_PRODUCER'
   | 'INVALID_TRANSACTION_STATE'
@@ -108,12 +108,10 @@ export class ProducerState {
   /** The producer of the last batch, which usually sends the next one too. */
   #latest: KnownProducer | undefined;
   #largestTimestamp: number;
-  #hasForgotten: true | undefined;
 
   constructor(settings: ProducerStateSettings, snapshot?: ProducerSnapshot) {
     this.#settings = settings;
     this.#largestTimestamp = snapshot?.largestTimestamp ?? -1;
-    this.#hasForgotten = snapshot?.hasForgotten;
     this.#packed = new PackedProducerTable(snapshot?.producers ?? noProducers);
     if (snapshot?.transactions === undefined) return;
     this.#transactions = new TransactionIndex(snapshot.transactions);
@@ -148,17 +146,13 @@ export class ProducerState {
     );
   }
 
-  /**
-   * Validates a batch's epoch and sequence without changing any state. Ignores its base offset.
-   * If the log has `deletedRecords`, this replica may never have seen their producers.
-   */
-  check(batch: ProducerBatch, deletedRecords = false): SequenceVerdict {
+  /** Validates a batch's epoch and sequence without changing any state. Ignores its base offset. */
+  check(batch: ProducerBatch): SequenceVerdict {
     if (batch.producerId < 0) return append;
     const entry = batch.mayResume
       ? this.#find(batch.producerId)
       : this.#findUnexpired(batch.producerId);
-    if (entry === undefined && batch.mayResume && (this.#hasForgotten || deletedRecords))
-      return append;
+    if (entry === undefined && batch.mayResume) return append;
     if (entry === undefined) return batch.baseSequence === 0 ? append : reject('UNKNOWN_PRODUCER');
     if (batch.producerEpoch < entry.epoch) return reject('PRODUCER_FENCED');
     // A marker ends everything since the transaction's first batch, so nothing else may come between.
@@ -221,7 +215,6 @@ export class ProducerState {
       largestTimestamp: this.#largestTimestamp,
       producers: this.#packUnexpired(),
       transactions: this.#transactions?.snapshot(),
-      hasForgotten: this.#hasForgotten,
     };
   }
 
@@ -242,10 +235,12 @@ export class ProducerState {
   #applyMarker(marker: TransactionMarker, markerOffset: number, appendTimeMs: number): void {
     const { producerId, producerEpoch, outcome } = marker;
     this.#transactions ??= new TransactionIndex();
+    const open = this.#transactions.open.get(producerId);
     this.#transactions.end(producerId, markerOffset, outcome);
     const before = this.#find(producerId);
     const producer =
       before?.epoch === producerEpoch ? before : new KnownProducer(producerId, producerEpoch);
+    if (outcome === 'abort' && open !== undefined) producer.abortFrom(open.firstOffset);
     producer.lastTimestamp = Math.max(this.#largestTimestamp, appendTimeMs);
     this.#store(producer);
   }
@@ -286,7 +281,6 @@ export class ProducerState {
     // Free the memory of the expired producers too.
     if (producers.count < this.#count + this.#inTransaction.size) {
       this.#packed = new PackedProducerTable(this.#packed.packWith(noProducers, sinceMs));
-      this.#hasForgotten = true;
     }
     return producers;
   }
@@ -322,7 +316,6 @@ export class ProducerState {
   #evictOldest(): void {
     if (this.#packed.count > 0) {
       this.#packed.removeOldest();
-      this.#hasForgotten = true;
       return;
     }
     const [oldest] = this.#recent.keys();
@@ -331,7 +324,6 @@ export class ProducerState {
 
   #forget(producerId: number): void {
     this.#recent.delete(producerId);
-    this.#hasForgotten = true;
     if (this.#latest?.producerId === producerId) this.#latest = undefined;
   }
 }
@@ -369,6 +361,11 @@ function checkSequence(
   batch: ProducerBatch,
 ): SequenceVerdict {
   const lastSequence = sequenceAfter(batch.baseSequence, batch.lastOffsetDelta);
+  // librdkafka and kafkajs give the sequence of an aborted, unacknowledged batch to new records.
+  const isReused = remembered.some(
+    (known) => known.firstSequence === batch.baseSequence && known.baseOffset === abortedOffset,
+  );
+  if (isReused) return reject('SEQUENCE_REUSED');
   const duplicate = remembered.find(
     (known) => known.firstSequence === batch.baseSequence && known.lastSequence === lastSequence,
   );
@@ -383,7 +380,7 @@ function checkSequence(
   return reject(behind < sequenceModulus / 2 ? 'DUPLICATE_SEQUENCE' : 'OUT_OF_ORDER_SEQUENCE');
 }
 
-function sequenceAfter(sequence: number, count: number): number {
+export function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % sequenceModulus;
 }
 
@@ -421,6 +418,12 @@ class KnownProducer {
     this.#ring[at + 1] = batch.lastSequence;
     this.#ring[at + 2] = batch.baseOffset;
     this.#ring[at + 3] = batch.lastOffset;
+  }
+
+  /** Marks the batches from `firstOffset` on as aborted. */
+  abortFrom(firstOffset: number): void {
+    for (let at = 2; at < this.#ring.length; at += fieldsPerBatch)
+      if ((this.#ring[at] ?? 0) >= firstOffset) this.#ring[at] = abortedOffset;
   }
 
   /** Oldest first. */

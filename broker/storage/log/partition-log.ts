@@ -312,7 +312,7 @@ export class PartitionLog {
    * other check. Returns undefined while producer state is being rebuilt.
    */
   checkSequence(batch: ProducerBatch): SequenceVerdict | undefined {
-    return this.#loadProducers()?.check(batch, this.logStartOffset > 0);
+    return this.#loadProducers()?.check(batch);
   }
 
   /** Undefined while producer state is being rebuilt. */

@@ -1,4 +1,4 @@
-/** Mutants of idempotence and ordering in the producer client. */
+/** Mutants of idempotence and ordering in the producer client, and in the broker's sequence checks. */
 import type { Mutant } from '../patch.ts';
 
 export const producerMutants: readonly Mutant[] = [
@@ -35,6 +35,66 @@ export const producerMutants: readonly Mutant[] = [
         file: 'client/producer/core/partition-queue.ts',
         find: '!batch.mayBeWritten && !isExpired',
         replace: '!isExpired',
+      },
+    ],
+  },
+  {
+    name: 'sequence/report-gap-without-lease',
+    rule: 'B6.3',
+    breaks: 'A deposed leader reports a gap in its stale log.',
+    patches: [
+      {
+        file: 'broker/replication/core/produce.ts',
+        find: "isCoveredByLease(state) ? verdict.code : 'LEASE_LOST'",
+        replace: 'verdict.code',
+      },
+    ],
+  },
+  {
+    name: 'sequence/report-gap-behind-refusal',
+    rule: 'B6.3',
+    breaks: 'The batch behind a refused one gets a sequence error.',
+    patches: [
+      {
+        file: 'broker/api/produce/core/retry-order.ts',
+        find: 'isGap ? retryInOrder : failure',
+        replace: 'failure',
+      },
+    ],
+  },
+  {
+    name: 'sequence/resume-behind-refusal',
+    rule: 'B6.3',
+    breaks: 'A batch overtakes one that was refused while its topic did not exist.',
+    patches: [
+      {
+        file: 'broker/api/produce/core/retry-order.ts',
+        find: '|| isUnknownTopicOrPartition(failure)',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'sequence/resume-at-first-attempt',
+    rule: 'B6.3',
+    breaks: 'A batch overtakes one that another broker refused.',
+    patches: [
+      {
+        file: 'broker/api/produce/core/retry-order.ts',
+        find: 'mayOvertake && seen !== sequence',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'sequence/acknowledge-aborted-duplicate',
+    rule: 'B6.2',
+    breaks: 'New records are acknowledged as the retry of an aborted batch.',
+    patches: [
+      {
+        file: 'broker/storage/core/producer-state.ts',
+        find: "outcome === 'abort' && open !== undefined",
+        replace: 'false',
       },
     ],
   },

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { decodeResponse } from '../../../../proto/kafka/envelope.ts';
+import { decodeResponse, encodeRequest } from '../../../../proto/kafka/envelope.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { describeLogDirsApi } from '../../../../proto/kafka/messages/admin.ts';
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
@@ -143,11 +143,65 @@ describe('a Kafka connection', () => {
   });
 });
 
+describe('Kafka requests over 16 MiB', () => {
+  function largeWrite(megabytes: number) {
+    const records = batchOf(1e6);
+    const partitionData = Array.from({ length: megabytes }, () => ({ records }));
+    return { acks: -1, timeoutMs: 30_000, topicData: [{ name: 't', partitionData }] };
+  }
+
+  /** Like `send`, but in pieces and rounds, as concurrent requests arrive over TCP. */
+  async function sendTogether(
+    { time, run }: Awaited<ReturnType<typeof setUp>>,
+    clients: KafkaTestClient[],
+    megabytes: number,
+  ) {
+    const header = { version: 9, correlationId: 0, clientId: '' };
+    for (const chunk of encodeRequest(produceApi, header, largeWrite(megabytes))) {
+      for (const { socket } of clients) socket.write([chunk], () => undefined);
+      await time.advance(1);
+    }
+    await run(Promise.all(clients.map((client) => client.nextFrame())));
+  }
+
+  it('take turns when together they exceed the memory for clients', { tags: 'slow' }, async () => {
+    const broker = await setUp();
+    await sendTogether(broker, [broker.kafka, await broker.connect()], 104);
+    expect(broker.traffic.producedRecords).toBe(208);
+  });
+
+  it('displace a stalled sender, which delays no small request', { tags: 'slow' }, async () => {
+    const broker = await setUp();
+    const { time, run, kafka, connect, traffic } = broker;
+    const stalled = await connect();
+    const partial = Buffer.alloc(5e6);
+    partial.writeInt32BE(limits.maxKafkaProduceBytes);
+    stalled.socket.write([partial], () => undefined);
+    await time.advance(10_000);
+    await run(kafka.send(produceApi, 9, write()));
+    expect(stalled.isClosed).toBe(false);
+    const startMs = time.clock.now();
+    await sendTogether(broker, [kafka], 30);
+    expect(time.clock.now() - startMs).toBeLessThan(5_000);
+    expect([stalled.isClosed, traffic.producedRecords]).toEqual([true, 31]);
+  });
+
+  it('are served if they produce, and otherwise close the connection', async () => {
+    const broker = await setUp();
+    const { run, kafka, traffic } = broker;
+    await sendTogether(broker, [kafka], 17);
+    expect(traffic.producedRecords).toBe(17);
+    kafka.sendOnly(joinGroupApi, 3, { protocols: [{ metadata: Buffer.alloc(17e6) }] });
+    await run(kafka.closed);
+    expect([...traffic.kafkaDisconnects]).toEqual([['MESSAGE_TOO_LARGE', 1]]);
+  });
+});
+
 describe('a Kafka connection with bad input', () => {
   it.each([
     ['an empty frame', '00000000', 'INVALID_REQUEST'],
     ['a truncated header', '00000003 0003 00', 'INVALID_REQUEST'],
-    ['an oversized frame', '01000001', 'MESSAGE_TOO_LARGE'],
+    ['an oversized frame', '06400001', 'MESSAGE_TOO_LARGE'],
     ['a negative length', 'ffffffff', 'MESSAGE_TOO_LARGE'],
     ['an unknown key', '0000000a 7fff 0000 00000001 ffff', 'UNSUPPORTED_VERSION'],
     ['an unknown version', '0000000a 0003 0063 00000001 ffff', 'UNSUPPORTED_VERSION'],

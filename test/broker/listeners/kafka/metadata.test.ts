@@ -49,7 +49,7 @@ describe('Metadata', () => {
     ]);
   });
 
-  it('lists the groups topic as an unreadable __consumer_offsets, and reserves only exact names', async () => {
+  it('lists the groups topic as an empty __consumer_offsets, and reserves only exact names', async () => {
     const { send, fetch, run, client, time } = await recordsFixture();
     const name = '__consumer_offsets';
     await send(findCoordinatorApi, 0, { key: 'billing' });
@@ -57,9 +57,14 @@ describe('Metadata', () => {
     expect((await send(metadataApi, 12, { topics: [{ name }] })).topics).toMatchObject([
       { name, isInternal: true },
     ]);
-    expect(await fetch({}, { topics: [{ topic: name, partitions: [{}] }] })).toMatchObject({
-      errorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED,
+    const startMs = time.clock.now();
+    const request = { maxWaitMs: 500, topics: [{ topic: name, partitions: [{}] }] };
+    expect(await fetch({}, request)).toMatchObject({
+      errorCode: 0,
+      highWatermark: 0,
+      records: Buffer.alloc(0),
     });
+    expect(time.clock.now() - startMs).toBeGreaterThanOrEqual(500);
     for (const reserved of [name, '_.locks'])
       await expect(
         run(client.admin.createTopic({ name: reserved, partitions: 1 })),

@@ -118,11 +118,12 @@ describe('Produce', () => {
     expect(await produce(sequenced(0))).toMatchObject(outOfOrder);
   });
 
-  it('lets an unknown producer resume only if it may have been forgotten, and not past a refused batch', async () => {
-    const { produce, client, run } = await recordsFixture({ 'max.message.bytes': '1024' });
+  it('lets an unknown producer resume with a retry, but not past a refused batch', async () => {
+    const { produce } = await recordsFixture({ 'max.message.bytes': '1024' });
     await produce(timedBatch([1]));
-    expect(await produce(sequenced(40))).toMatchObject(outOfOrder);
-    await run(client.admin.deleteRecords({ topic, partition: 0, before: 1n }));
+    expect(await produce(sequenced(40))).toMatchObject({
+      errorCode: kafkaErrors.REQUEST_TIMED_OUT,
+    });
     expect(await produce(sequenced(40))).toMatchObject({ errorCode: 0 });
     expect(await produce(sequenced(41))).toMatchObject({ errorCode: 0 });
 

@@ -1,6 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
-import { offsetFetchApi } from '../../../../proto/kafka/messages/groups.ts';
+import { deleteRecordsApi } from '../../../../proto/kafka/messages/admin.ts';
+import { deleteGroupsApi, offsetFetchApi } from '../../../../proto/kafka/messages/groups.ts';
 import { initProducerIdApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
 import {
   addOffsetsToTxnApi,
@@ -82,6 +83,26 @@ async function openProducer(transactionalId: string, transactionTimeoutMs = 60_0
 }
 
 describe('an open transaction', () => {
+  it('makes the deletion of its records and of its group wait for the markers', async () => {
+    const { run, time } = scenario;
+    const { ref, write, end, leader } = await openProducer('deleted');
+    const group = await connect(groupsTopic, 'done');
+    const partitions = [{ partitionIndex: 0, offset: -1, committedOffset: 1 }];
+    const topics = [{ name: 'out', partitions }];
+    await write(12, 0);
+    await run(group.send(txnOffsetCommitApi, 5, { ...ref, groupId: 'done', topics }));
+    const deletions = Promise.all([
+      leader.send(deleteRecordsApi, 2, { topics, timeoutMs: 5_000 }),
+      group.send(deleteGroupsApi, 2, { groupsNames: ['done'] }),
+    ]);
+    await time.advance(100);
+    await end(5, true);
+    expect(await run(deletions)).toMatchObject([
+      { topics: [{ partitions: [{ errorCode: 0, lowWatermark: 1 }] }] },
+      { results: [{ errorCode: 0 }] },
+    ]);
+  });
+
   it('refuses a write that has its producer ID but another transactional ID', async () => {
     const victim = await openProducer('victim');
     await openProducer('intruder');

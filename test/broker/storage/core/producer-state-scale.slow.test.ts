@@ -66,9 +66,7 @@ describe('ProducerState with many producers', () => {
     for (const batch of [sent(7), sent(7, 1, 1_000)]) alone.apply(batch, 0);
     expect(reload(state).check(sent(8)).kind).toBe('duplicate');
     for (const known of [state, alone]) known.apply(sent(-1, 0, 1_001), 0);
-    expect(encodeProducers(state.snapshot(0))).toEqual(
-      encodeProducers({ ...alone.snapshot(0), hasForgotten: true }),
-    );
+    expect(encodeProducers(state.snapshot(0))).toEqual(encodeProducers(alone.snapshot(0)));
   });
 
   it("does not pin a slab of Node's buffer pool after rebuilding its producer table", () => {
