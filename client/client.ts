@@ -321,10 +321,14 @@ export class Client implements AsyncDisposable {
   }
 }
 
-/** Creates a client on a real or simulated runtime, and waits until it is connected. */
+/**
+ * Creates a client on a real or simulated runtime, and waits until it is connected. Without
+ * `needsMetadata`, it settles for a broker that has not registered with a controller.
+ */
 export async function openClient(
   runtime: ClientRuntime,
   userOptions: ClientOptions,
+  { needsMetadata = true } = {},
 ): Promise<Client> {
   const options = normalizeBrokers(userOptions);
   const problem = findInvalidOption(options);
@@ -345,6 +349,8 @@ export async function openClient(
     await client.connected(options);
     return client;
   } catch (caught) {
+    if (!needsMetadata && HighwaterError.from(caught).details['unregistered'] !== undefined)
+      return client;
     await client.close();
     throw caught;
   }

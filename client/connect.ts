@@ -69,6 +69,11 @@ const warn: NonNullable<ClientRuntime['warn']> = (text, options) =>
  * if the brokers reject the credentials.
  */
 export async function connect(options: ConnectOptions): Promise<Client> {
+  return openClient(await createClientRuntime(options), options);
+}
+
+/** Validates the options, and creates the real clock and network of a client. */
+export async function createClientRuntime(options: ConnectOptions): Promise<ClientRuntime> {
   const { tls: tlsOption } = validateOptions(options, 'connect');
   rejectUnknownOptions(options, optionNames, 'connect');
   const log = new ClientLog({ clock: nodeClock, warn }, options.logger);
@@ -87,10 +92,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
     hasCertificate,
     warn,
   };
-  return openClient(
-    { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector, log) : connector },
-    options,
-  );
+  return { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector, log) : connector };
 }
 
 async function selectTracing(

@@ -33,6 +33,7 @@ export type {
   RecordHeaders,
 } from '../proto/records/record-writer.ts';
 export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
+export type { LogLevel } from '../proto/runtime/logger.ts';
 export type { AclAdmin, AclQuery, AclSpec, QuotaAdmin, UserAdmin } from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
 export type { RequestOptions } from './admin/admin-calls.ts';
@@ -59,6 +60,7 @@ export type {
   GroupSummaryInfo,
 } from './admin/group-admin.ts';
 export type { ClusterHealth, VoterHealth } from './admin/health.ts';
+export type { LogLevelOptions, NodeLogLevel } from './admin/node-admin.ts';
 export type {
   DecommissionProgress,
   DrainProgress,

@@ -230,6 +230,11 @@ export class Admission {
     return this.#authorizer.allowsAny(principal, operation, type);
   }
 
+  /** Whether the client may perform the operation on every resource of this type. */
+  allowsAll({ principal }: Caller, operation: Operation, type: ResourceType): boolean {
+    return this.#authorizer.allowsAll(principal, operation, type);
+  }
+
   /** Every operation that the client may perform on the resource. */
   authorizedOperations(caller: Caller, resource: Resource): Operation[] {
     return operationsByResourceType[resource.kind].filter((operation) =>

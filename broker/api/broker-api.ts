@@ -4,6 +4,7 @@ import type { Random } from '../../proto/runtime/random.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
+import type { NodeAgent } from '../cluster/node-agent.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { LockCoordinator } from '../coordinator/lock/lock-coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
@@ -12,6 +13,7 @@ import { QueueProgress } from '../queue/queue-progress.ts';
 import { ShareLeaders } from '../queue/share-leaders.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
+import { NodeApi } from './admin/node-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { FetchApi } from './fetch/fetch-api.ts';
 import { LeadershipProver } from './fetch/leadership-prover.ts';
@@ -50,6 +52,7 @@ export interface BrokerApi {
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
   readonly access: AccessApi;
+  readonly nodes: NodeApi;
   readonly queues: QueueAdminApi;
   readonly queueMembership: QueueMembershipApi;
 }
@@ -62,6 +65,7 @@ export interface BrokerApiOptions
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;
   readonly leaders: LeaderGateway;
+  readonly agent: NodeAgent;
   readonly calls: BrokerCalls;
   readonly lockCoordinator: LockCoordinator;
   readonly queueCoordinator: QueueCoordinator;
@@ -109,6 +113,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     routing: new RoutingApi({ ...dependencies, admin }),
     admin,
     access: new AccessApi({ ...dependencies, admin }),
+    nodes: new NodeApi(dependencies),
     queues: new QueueAdminApi({ ...dependencies, progress }),
     queueMembership: new QueueMembershipApi(dependencies),
   };

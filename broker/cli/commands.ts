@@ -220,6 +220,18 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/cluster.ts')).clusterEventsCommand,
   },
   {
+    name: 'cluster diagnose',
+    summary: 'Write an archive of the health, settings, events and metrics of every node.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-diagnose.ts')).clusterDiagnoseCommand,
+  },
+  {
+    name: 'cluster log-level',
+    summary: 'Show or change the log level of running nodes.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-log-level.ts')).clusterLogLevelCommand,
+  },
+  {
     name: 'cluster drain',
     summary: 'Transfer partition leadership away from a broker before stopping it.',
     load: async () =>

@@ -8,7 +8,7 @@ import { checkDataFormat } from '../main/data-format.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { createNodeRuntime, type NodeRuntime, type ProcessRuntime } from '../main/node-runtime.ts';
 import { shareMemory } from '../main/resource-limits.ts';
-import { answerSupervisor, inheritedSettings } from '../main/shards/channel.ts';
+import { answerSupervisor, inheritedSettings, reportStartFailure } from '../main/shards/channel.ts';
 import { planShards, rejectOrphanedShards } from '../main/shards/layout.ts';
 import { supervise } from '../main/shards/supervisor.ts';
 import { tuneGarbageCollector } from '../main/v8-tuning.ts';
@@ -44,7 +44,8 @@ export const serverCommand: Command = {
     const runtime = createNodeRuntime(config, context.environment);
     const stopReloading = scheduleReloads(runtime);
     try {
-      if (inherited !== undefined) return await serve(config, runtime, context, answerSupervisor);
+      if (inherited !== undefined)
+        return await serve(config, runtime, context, answerSupervisor).catch(reportStartFailure);
       await checkDataFormat(runtime.fileSystem, runtime.absolutePath(config.dataDirectory));
       await rejectOrphanedShards(runtime.fileSystem, config);
       if (config.shards === 0) return await serve(config, runtime, context);

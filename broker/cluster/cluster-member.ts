@@ -10,13 +10,14 @@
 import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId, StorageId } from '../../proto/model/ids.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { ClusterTime } from './cluster-time.ts';
 import { ControllerLinks } from './controller-links.ts';
+import { StartupCatchUp } from './core/readiness.ts';
 import { MembershipDriver, type MembershipListener } from './membership-driver.ts';
 import { type ImageChange, MetadataFollower } from './metadata-follower.ts';
 import {
@@ -24,7 +25,6 @@ import {
   Registration,
   type RegistrationOptions,
 } from './registration.ts';
-import { StartupCatchUp } from './startup-catch-up.ts';
 
 interface ClusterMemberOptions extends RegistrationOptions {
   readonly clock: Clock;
@@ -198,9 +198,8 @@ export class ClusterMember {
    * there, and the first image may come from a long-removed controller and name no current voter.
    */
   #onVotersChanged(voters: MetadataImage['voters']): void {
-    const { nodeId, storageId, logger } = this.#options;
+    const { nodeId } = this.#options;
     this.#voters = voters;
-    warnIfVoteMissing(voters, { nodeId, storageId, isController: this.#isController }, logger);
     const nonVoters = excluding(this.#seedControllers, voters);
     this.#metadata.setControllers(localFirst(voters, nodeId), nonVoters);
     this.links.setControllers([...voters, ...nonVoters]);
@@ -242,21 +241,6 @@ function localFirst(controllers: readonly PeerAddress[], self: NodeId): PeerAddr
 
 function excluding(peers: readonly PeerAddress[], excluded: readonly PeerAddress[]): PeerAddress[] {
   return peers.filter(({ nodeId }) => excluded.every((peer) => peer.nodeId !== nodeId));
-}
-
-/** Warns if a voter runs without the controller role. To other nodes it merely looks down. */
-export function warnIfVoteMissing(
-  voters: MetadataImage['voters'],
-  self: { readonly nodeId: NodeId; readonly storageId: StorageId; readonly isController: boolean },
-  logger: Logger,
-): void {
-  const { nodeId, storageId, isController } = self;
-  const isVoter = voters.some((voter) => voter.nodeId === nodeId && voter.storageId === storageId);
-  if (isController || !isVoter) return;
-  const message =
-    'This node is a quorum voter but was started without the controller role, so it does not vote. ' +
-    `Restart it with both roles, or run "highwater cluster voters remove ${nodeId}".`;
-  logger.warn('voter-without-role', message, { nodeId });
 }
 
 function logLease(logger: Logger, isHeld: boolean): void {

@@ -18,6 +18,7 @@ import { ClusterMember } from '../cluster/cluster-member.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { ControllerClient } from '../cluster/controller-client.ts';
 import { MetadataCache } from '../cluster/metadata-cache.ts';
+import type { NodeAgent } from '../cluster/node-agent.ts';
 import type { AdvertisedAddresses } from '../cluster/registration.ts';
 import { type GroupState, groupType } from '../coordinator/group/core/group-state.ts';
 import {
@@ -66,6 +67,7 @@ export interface BrokerRoleOptions {
   readonly endpoint: LinkEndpoint;
   readonly controllers: readonly PeerAddress[];
   readonly access: AccessControl;
+  readonly agent: NodeAgent;
   /** The voter set stored by this node's own controller. Undefined on a broker-only node. */
   readonly voters: readonly PeerAddress[] | undefined;
   readonly rack: string;
@@ -228,6 +230,7 @@ export class BrokerRole {
       access,
       metadata,
       controller,
+      agent: this.#options.agent,
       leaders: new LeaderClient(peers),
       calls,
       traffic: this.traffic,

@@ -5,7 +5,7 @@ import {
   trackVoterFeatureLevels,
 } from '../../controller/api/admin-handlers.ts';
 import { ConnectedNodes } from '../../controller/api/connections.ts';
-import { createControlService } from '../../controller/api/control-service.ts';
+import { createControlService, encodeEvent } from '../../controller/api/control-service.ts';
 import { MetadataPublisher } from '../../controller/api/metadata-publisher.ts';
 import { ReachabilityMonitor } from '../../controller/api/reachability-monitor.ts';
 import { VoterChanges } from '../../controller/api/voter-changes.ts';
@@ -38,6 +38,7 @@ import {
   raftStateLostError,
   readBootstrapProposal,
 } from '../cluster/bootstrap-file.ts';
+import { type ControllerProgress, missingControllerVote } from '../cluster/core/readiness.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 
@@ -66,6 +67,8 @@ export class ControllerRole {
   readonly #journalFollower: JournalFollower;
   readonly #reachability: ReachabilityMonitor;
   readonly #clock: Clock;
+  readonly #nodeId: NodeId;
+  readonly #startedEmpty: boolean;
   #hasCaughtUp = false;
   #isStopping = false;
 
@@ -112,6 +115,8 @@ export class ControllerRole {
       afterMs: options.autoRepairAfterMs,
       avoided: monitor.maintenance.transfers,
     });
+    this.#nodeId = nodeId;
+    this.#startedEmpty = quorum.status.voters.length === 0;
 
     const connectedNodes = this.#serveControlRequests(options, queue);
     endpoint.watch({
@@ -151,8 +156,23 @@ export class ControllerRole {
   /** Why the controller is not ready, if it is not. Losing the quorum later does not count. */
   readiness(): string[] {
     if (this.#isStopping) return ['shutting down: transferring quorum leadership'];
-    if (!this.#hasCaughtUp) return ['not caught up with an active controller yet'];
-    return this.#isVoter ? [] : ['not a voter: add this controller to the quorum, or stop it'];
+    const vote = missingControllerVote(this.#nodeId, this.progress);
+    return vote === undefined ? [] : [vote.reason];
+  }
+
+  get progress(): ControllerProgress {
+    return {
+      startedEmpty: this.#startedEmpty,
+      isVoter: this.#isVoter,
+      hasCaughtUp: this.#hasCaughtUp,
+      isDamaged: this.quorum.status.isDamaged,
+    };
+  }
+
+  /** Reads this controller's copy of the event journal, whether or not it is active. */
+  readEvents(fromSequence: number, limit: number) {
+    const { events, nextSequence, isCaughtUp } = this.#journal.read({ fromSequence, limit });
+    return { events: events.map(encodeEvent), nextEvent: isCaughtUp ? undefined : nextSequence };
   }
 
   /** A removed voter gets no more updates, so its last known leader may be long gone. */

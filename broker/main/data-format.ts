@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import { checkDirectoryFormat } from '../storage/data-directory.ts';
 
@@ -14,5 +15,9 @@ export async function checkDataFormat(fs: FileSystem, root: string): Promise<voi
   const nested = [...names, ...shards.map((name) => `shards/${name}`)].filter((name) =>
     /^(node-|shards\/)\d+$/.test(name),
   );
-  for (const name of ['.', ...nested]) await checkDirectoryFormat(fs, join(root, name), root);
+  for (const name of ['.', ...nested])
+    await checkDirectoryFormat(fs, join(root, name), root).catch((caught: unknown) => {
+      // A damaged directory fails only the node that opens it.
+      if (HighwaterError.from(caught).code === 'UNSUPPORTED_VERSION') throw caught;
+    });
 }

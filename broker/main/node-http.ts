@@ -15,10 +15,11 @@ import {
 import type { NodeReadiness } from '../cluster/readiness.ts';
 import type { ConsoleUser } from '../console/client-pool.ts';
 import { type ConsoleBackend, createConsoleBackend } from '../console/console-backend.ts';
-import { consoleAccess, metricsAccessCheck } from '../listeners/http/access.ts';
+import { consoleAccess, fixedMetricsView, metricsAccessCheck } from '../listeners/http/access.ts';
 import { serveConsole } from '../listeners/http/console-routes.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
 import {
+  coalesceScrapes,
   createScrape,
   type Scrape,
   serveHealth,
@@ -53,6 +54,7 @@ export class NodeHttp {
   readonly address: string;
   readonly #server: HttpServer;
   #console: ConsoleBackend | undefined;
+  #renderMetrics: ReturnType<typeof coalesceScrapes> | undefined;
 
   private constructor(server: HttpServer, address: string) {
     this.#server = server;
@@ -87,10 +89,16 @@ export class NodeHttp {
       connect: consoleClientFactory(runtime, config.allowsPlaintextPasswords),
     });
     const metrics = nodeMetrics(node, this.#console.telemetry);
+    this.#renderMetrics = coalesceScrapes(metrics, clock);
     const scrape = createScrape(metrics, clock, metricsAccessCheck(config, access));
     serveMetrics(this.#server, scrape);
     serveConsole(this.#server, { ...this.#console, config, clock, access });
     return scrape;
+  }
+
+  /** Renders the metrics for a caller that is already authorized. Undefined before `serve`. */
+  metrics(hideNames: boolean): Promise<string> | undefined {
+    return this.#renderMetrics?.(fixedMetricsView(hideNames));
   }
 
   async close(): Promise<void> {

@@ -19,12 +19,12 @@ import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
-import type { Logger } from '../../proto/runtime/logger.ts';
+import type { Logger, LogThreshold } from '../../proto/runtime/logger.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { packagePath, packageVersion } from '../../proto/runtime/node/package-files.ts';
 import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
@@ -56,6 +56,9 @@ export interface NodeRuntime {
   readonly fileSystem: FileSystem;
   readonly keyValue: KeyValueOpener;
   readonly logger: Logger;
+  readonly logThreshold: LogThreshold;
+  /** The versions of Highwater and Node.js. */
+  readonly version: string;
   /** Replaces `logger` for the audit log, which a higher log level must not suppress. */
   readonly auditLogger?: Logger;
   /** Replaces the configured authentication, for simulated clients that carry no real credentials. */
@@ -114,7 +117,8 @@ export function createNodeRuntime(
   environment: Readonly<Record<string, string | undefined>> = {},
   clock: Clock = nodeClock,
 ): ProcessRuntime {
-  const { logger: rootLogger, flush } = pinoLogger(config.logLevel);
+  const logThreshold = { level: config.logLevel };
+  const { logger: rootLogger, flush } = pinoLogger(logThreshold);
   const logger = rootLogger.with({ node: config.nodeId });
   const threads = environment['UV_THREADPOOL_SIZE'];
   const files = nodeFileSystem({
@@ -138,8 +142,10 @@ export function createNodeRuntime(
       ? config.remoteStorage && withFormatCheck(openObjectStore(config.remoteStorage, environment))
       : undefined,
     logger,
-    ...(['warn', 'error'].includes(config.logLevel) && {
-      auditLogger: pinoLogger('info').logger.with({ node: config.nodeId }),
+    logThreshold,
+    version: `${packageVersion()}, Node ${process.version}`,
+    ...(config.logLevel !== 'silent' && {
+      auditLogger: pinoLogger({ level: 'info' }).logger.with({ node: config.nodeId }),
     }),
     network: createNetwork(certificates, {
       logger,

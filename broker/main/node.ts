@@ -21,6 +21,7 @@ import { joinOrBootstrap } from '../cluster/bootstrap.ts';
 import { ensureStorageId } from '../cluster/bootstrap-file.ts';
 import { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
 import { ClusterTime } from '../cluster/cluster-time.ts';
+import { NodeAgent } from '../cluster/node-agent.ts';
 import { NodeReadiness } from '../cluster/readiness.ts';
 import type { Scrape } from '../listeners/http/monitoring-routes.ts';
 import { type AccessControl, createAccessControl } from '../security/access-control.ts';
@@ -147,8 +148,9 @@ class NodeLifecycle {
 
     const context = { ...identity, directory, endpoint, time, stores: this.#stores };
     if (roles.includes('controller')) await this.#openController(context);
+    const agent = this.#startAgent(endpoint, readiness);
     const clients = roles.includes('broker')
-      ? await this.#openBroker(context, access, readiness)
+      ? await this.#openBroker(context, access, { readiness, agent })
       : undefined;
     const listeners = await this.#openNamedListeners();
     // A node without a broker still serves the web console, whose sessions must end on revocation.
@@ -157,8 +159,9 @@ class NodeLifecycle {
     const peers = config.advertisedPeerListen ?? { host: peerListen.host, port: peerPort };
 
     const clusterIdCheck = new ClusterIdCheck({ nodeId, endpoint, quorum, logger });
-    readiness.delegateTo(this.#broker ?? this.#controller, clusterIdCheck);
     const components = { nodeId, readiness, broker: this.#broker, controller: this.#controller };
+    const configuredVoters = quorum.map((voter) => voter.nodeId);
+    readiness.follow({ ...identity, ...components, configuredVoters, clusterIdCheck, logger });
     const scrape = this.#http.serve({ ...components, config, runtime, endpoint, access });
     if (clients !== undefined) this.#broker?.start({ clients, listeners, peers });
 
@@ -247,11 +250,23 @@ class NodeLifecycle {
     });
   }
 
+  #startAgent(endpoint: LinkEndpoint, readiness: NodeReadiness): NodeAgent {
+    return new NodeAgent({
+      ...this.#runtime,
+      config: this.#config,
+      endpoint,
+      readiness,
+      controller: this.#controller,
+      brokerImage: () => this.#broker?.image,
+      metrics: (hideNames) => this.#http?.metrics(hideNames),
+    });
+  }
+
   /** Opens the client listener and returns the address to advertise for it. */
   async #openBroker(
     context: RoleContext,
     access: AccessControl,
-    readiness: NodeReadiness,
+    { readiness, agent }: { readonly readiness: NodeReadiness; readonly agent: NodeAgent },
   ): Promise<Address> {
     const config = this.#config;
     this.#broker = new BrokerRole({
@@ -271,7 +286,8 @@ class NodeLifecycle {
       backupIntervalMs: config.backupIntervalMs,
       transactions: config.transactions,
       autoCreateTopics: config.autoCreateTopics,
-      settings: config.described,
+      settings: agent.settings,
+      agent,
       onFailure: this.#fail,
     });
     const policyOf = listenerPolicies(config);

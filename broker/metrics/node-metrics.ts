@@ -105,8 +105,6 @@ function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
     '1 if this node is in contact with a majority of the controllers, else 0. While 0, the partition gauges are stale.',
     () => Number(node.isInTouch()),
   );
-  // A voter whose directory was wiped still becomes ready as a broker. Only this metric shows that
-  // its vote is missing.
   registry.gauge(
     'highwater_voters_unresponsive',
     'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',

@@ -1,5 +1,6 @@
 import type { TopicPartition } from '../../proto/model/ids.ts';
 import type { TopicConfig } from '../../proto/model/topic-config.ts';
+import type { LogLevel } from '../../proto/runtime/logger.ts';
 import type { ClientContext } from '../client-context.ts';
 import { createQueueAdmin, type QueueAdmin } from '../queue/queue-admin.ts';
 import {
@@ -22,6 +23,12 @@ import {
 import { type ClusterEvent, clusterEvents, type EventsOptions } from './cluster-events.ts';
 import type { SpreadPlan } from './core/spread-plan.ts';
 import { type ClusterHealth, checkHealth } from './health.ts';
+import {
+  type LogLevelOptions,
+  type NodeLogLevel,
+  readLogLevels,
+  setLogLevel,
+} from './node-admin.ts';
 import {
   type DecommissionProgress,
   type DrainProgress,
@@ -125,6 +132,19 @@ export interface Admin extends QueueAdmin {
    * @throws `UNKNOWN_BROKER` if the broker is not registered.
    */
   describeBroker(node: number, options?: RequestOptions): Promise<BrokerDetails>;
+  /** Returns the log level of each node, or the error of a node that did not respond. */
+  logLevels(options?: LogLevelOptions): Promise<readonly NodeLogLevel[]>;
+  /**
+   * Changes the log level of running nodes until they restart. `reset` restores the level that each
+   * started with. It needs no quorum, and a node that is down does not stop the others, so check
+   * each result's `error`.
+   *
+   * @throws `UNKNOWN_BROKER` if the cluster has no such node. Nothing is changed then.
+   */
+  setLogLevel(
+    level: LogLevel | 'reset',
+    options?: LogLevelOptions,
+  ): Promise<readonly NodeLogLevel[]>;
   /**
    * Starts transferring all leaderships away from a broker, which keeps its replicas. Follow the
    * progress with {@link Admin.decommissionProgress}. Set `undo` to cancel a drain or a removal.
@@ -214,6 +234,8 @@ export function createAdmin(context: ClientContext): Admin {
     describeCluster: (options) => cluster.describe(options),
     health: (options) => checkHealth(context, options),
     describeBroker: (node, options) => fetchBrokerDetails(context, node, options),
+    logLevels: (options) => readLogLevels(context, options),
+    setLogLevel: (level, options) => setLogLevel(context, level, options),
     drainBroker: (node, options) => cluster.drain(node, options),
     removeBroker: (node, options) => cluster.remove(node, options),
     decommissionProgress: (node, options) => getDecommissionProgress(context, node, options),

@@ -199,6 +199,6 @@ async function* readStream(
   }
 }
 
-function toClusterEvent(event: JournalEvent): ClusterEvent {
+export function toClusterEvent(event: JournalEvent): ClusterEvent {
   return { ...event, details: Object.fromEntries(event.details) };
 }

@@ -2,7 +2,7 @@
 
 import { adminService, type RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import type { ClientContext } from '../client-context.ts';
-import { validateOptions } from '../validation.ts';
+import { validateNodeId, validateOptions } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
 import {
   type BrokerInfo,
@@ -10,6 +10,7 @@ import {
   toClusterInfo,
   type VoterInfo,
 } from './cluster-admin.ts';
+import { describeNode } from './node-admin.ts';
 import { ignoreUnavailable } from './statistics.ts';
 
 /** A member of the controller quorum, and whether it takes part. */
@@ -39,6 +40,8 @@ export interface ClusterHealth {
 
 /** Longer than a controller election. */
 const defaultTimeoutMs = 3_000;
+/** Limits how long a dead controller delays the verdict. */
+const voteQueryMs = 1_000;
 
 export async function checkHealth(
   context: ClientContext,
@@ -68,9 +71,10 @@ export async function checkHealth(
       'below min.insync.replicas, so acks=all writes are rejected',
     ),
   ];
-  const brokers = await Promise.all(
-    cluster.brokers.map((broker) => brokerProblems(context, broker, limits)),
-  );
+  const [votes, ...brokers] = await Promise.all([
+    voteProblems(context, { cluster, voters }, limits),
+    ...cluster.brokers.map((broker) => brokerProblems(context, broker, limits)),
+  ]);
   const problems = [
     ...outages,
     ...partitionProblems(cluster.underReplicatedPartitions, 'under-replicated'),
@@ -79,7 +83,7 @@ export async function checkHealth(
       'stored twice on one machine. Move a broker to another machine, or run "highwater cluster spread"',
     ),
     ...brokers.flat(),
-    ...voters.flatMap(voterProblems),
+    ...votes,
   ];
   const notes = [...quorum.repairs.map(describeRepair), ...emptyBrokerNotes(cluster)];
   if (outages.length > 0) return { status: 'unavailable', problems, notes, voters, cluster };
@@ -139,6 +143,30 @@ async function brokerProblems(
       `not being uploaded to remote storage; see "remote-upload-failed" in the log of broker ${nodeId}`,
     ),
   ];
+}
+
+/** Reports missing votes. A node that runs but does not vote knows best why, so it is asked. */
+async function voteProblems(
+  context: ClientContext,
+  { cluster, voters }: Pick<ClusterHealth, 'cluster' | 'voters'>,
+  limits: RequestOptions,
+): Promise<string[]> {
+  const nodes = new Set([...voters, ...cluster.brokers].map(({ nodeId }) => nodeId));
+  const problems = Array.from(nodes, async (node) => {
+    const voter = voters.find(({ nodeId }) => nodeId === node);
+    const known = voter === undefined ? [] : voterProblems(voter);
+    const broker = cluster.brokers.find(({ nodeId }) => nodeId === node);
+    const isDown = broker?.state.startsWith('active') === false;
+    if (isDown || voter?.status === 'up' || voter?.hasLostStorage === true) return known;
+    const timeoutMs = Math.min(limits.timeoutMs ?? voteQueryMs, voteQueryMs);
+    const own = await describeNode(
+      context,
+      { nodeId: validateNodeId(node) },
+      { ...limits, timeoutMs },
+    ).catch(ignoreUnavailable);
+    return own?.voteRepair === undefined ? known : [`Node ${node} has ${own.voteRepair}.`];
+  });
+  return (await Promise.all(problems)).flat();
 }
 
 function voterProblems({ nodeId, status, hasLostStorage }: VoterHealth): string[] {

@@ -5,7 +5,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import { type Client, openClient } from '../client.ts';
-import { connect } from '../connect.ts';
+import { createClientRuntime } from '../connect.ts';
 import type { CredentialOptions } from '../connection/credentials.ts';
 import { isHostPort } from '../validation.ts';
 import { parseInteger } from './arguments.ts';
@@ -74,6 +74,7 @@ const quorumCheckDelayMs = 4_000;
 export async function withClient<Result>(
   context: CommandContext,
   run: (client: Client) => Promise<Result>,
+  requirements?: { readonly needsMetadata: boolean },
 ): Promise<Result> {
   const environment = applyProfile(context);
   const brokers = parseBrokers(
@@ -88,9 +89,10 @@ export async function withClient<Result>(
     connectTimeoutMs: parseInteger(timeout, '--timeout', 1),
     ...(await loadCredentials({ ...context, environment })),
   };
+  const real = { ...options, logger: warningLogger(context), ...(tls && { tls }) };
   const client = await (context.runtime === undefined
-    ? connect({ ...options, logger: warningLogger(context), ...(tls === undefined ? {} : { tls }) })
-    : openClient(context.runtime, options));
+    ? openClient(await createClientRuntime(real), real, requirements)
+    : openClient(context.runtime, options, requirements));
   const clock = commandClock(context);
   const quorumCheck = clock.after(
     quorumCheckDelayMs,

@@ -25,6 +25,7 @@ import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import type { JournalEvent } from '../events/core/journal.ts';
 import type { EventJournal } from '../events/event-journal.ts';
 import { EventQueryThrottle } from '../events/event-query-throttle.ts';
 import type { Quorum } from '../raft/quorum.ts';
@@ -266,10 +267,14 @@ async function readEvents(
     limit: Math.min(Math.max(request.limit, 1), 1_000),
   });
   await admit(page.events.length);
-  const recorded = page.events.map((event) => ({
-    ...event,
-    details: new Map(Object.entries(event.details).map(([name, value]) => [name, String(value)])),
-  }));
   const { nextSequence, isCaughtUp: caughtUp, revision } = page;
-  return { events: recorded, nextSequence, caughtUp, revision };
+  return { events: page.events.map(encodeEvent), nextSequence, caughtUp, revision };
+}
+
+/** Converts a journal event to its wire form, in which every detail is text. */
+export function encodeEvent(event: JournalEvent) {
+  const details = Object.entries(event.details).map(
+    ([name, value]) => [name, String(value)] as const,
+  );
+  return { ...event, details: new Map(details) };
 }

@@ -7,6 +7,7 @@ import * as control from '../generated/highwater/peer/v1/control.ts';
 import * as telemetry from '../generated/highwater/peer/v1/telemetry.ts';
 import * as txn from '../generated/highwater/peer/v1/transaction.ts';
 import * as queue from '../generated/highwater/queue/v1/records.ts';
+import * as admin from '../generated/highwater/v1/admin.ts';
 import { LockGuard } from '../generated/highwater/v1/common.ts';
 import { FetchRequest, FetchResponse } from '../generated/highwater/v1/fetch.ts';
 import { ProduceRequest, ProduceResponse } from '../generated/highwater/v1/produce.ts';
@@ -86,6 +87,12 @@ export const brokerMethods = defineMethods('forward', {
 export const telemetryMethods = defineMethods('telemetry', {
   readTelemetry: [1, telemetry.ReadTelemetryRequest, telemetry.ReadTelemetryResponse],
   measureLag: [2, telemetry.MeasureLagRequest, telemetry.MeasureLagResponse],
+});
+
+/** Served by every node. A broker relays these for clients, which cannot reach a controller-only node. */
+export const nodeMethods = defineMethods('node', {
+  describeNode: [1, admin.DescribeNodeRequest, admin.DescribeNodeResponse],
+  setLogLevel: [2, admin.SetLogLevelRequest, admin.SetLogLevelResponse],
 });
 
 type Row<Request, Response> = readonly [number, RpcCodec<Request>, RpcCodec<Response>];

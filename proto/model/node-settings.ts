@@ -244,7 +244,7 @@ const definitions = {
   'log-level': define(
     oneOf('debug', 'info', 'warn', 'error', 'silent'),
     'info',
-    'Minimum level of log messages.',
+    'Minimum level of log messages. "highwater cluster log-level" changes it while the node runs.',
   ),
   'tls-cert': define(
     credentialPath,
@@ -474,11 +474,17 @@ function describeSettings(text: (name: SettingName) => string): readonly Setting
     const isHidden = (type === credentialPath || type === password) && value !== '';
     return {
       name,
-      value: isHidden ? '(hidden)' : value,
+      value: isHidden ? '(hidden)' : hideUrlSecrets(value),
       isDefault: value === defaultValue,
       description,
     };
   });
+}
+
+/** Hides the user, password and query of a web URL. A bucket's URL is refused if it has credentials. */
+function hideUrlSecrets(value: string): string {
+  if (!/^https?:\/\//i.test(value)) return value;
+  return value.replace(/([?#]).*/s, '$1(hidden)').replace(/\/\/.*@/s, '//(hidden)@');
 }
 
 function parseSuperUser(name: string, secret: string) {

@@ -33,6 +33,7 @@ export const linkStreamKinds = [
   'replication',
   'telemetry',
   'forward',
+  'node',
 ] as const;
 export type LinkStreamKind = (typeof linkStreamKinds)[number];
 

@@ -14,6 +14,16 @@ export interface Logger {
 
 export type LogFields = Readonly<Record<string, unknown>>;
 
+/** From the most verbose to the least. */
+export const logLevels: readonly LogLevel[] = ['debug', 'info', 'warn', 'error', 'silent'];
+/** The minimum level of the messages that a node logs. */
+export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
+
+/** The level of a logger and of all that `with` derives from it. Assign to it to change them all. */
+export interface LogThreshold {
+  level: LogLevel;
+}
+
 /** Discards all output. */
 export const silentLogger: Logger = {
   debug() {},

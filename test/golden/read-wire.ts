@@ -93,6 +93,7 @@ function decodeMessageKinds(frame: Frame, reading: DecodeContext): string[] {
   }
   switch (reading.kinds.get(streamId)) {
     case 'forward':
+    case 'node':
       // These streams carry the public messages, which the gRPC capture covers.
       return [];
     case 'raft':

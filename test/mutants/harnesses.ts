@@ -6,6 +6,7 @@ import { deepStrictEqual, ok } from 'node:assert';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type * as Lease from '../broker/cluster/core/random-lease-run.ts';
+import type * as Readiness from '../broker/cluster/core/readiness-cases.ts';
 import type * as Group from '../broker/coordinator/group/core/commit-simulation.ts';
 import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
@@ -90,6 +91,14 @@ export const harnesses: readonly Harness[] = [
     load: loader<typeof Lag>('test/scenario/replication/random-lag-run.ts', (module, seed) =>
       module.runRandomLagTest(seed, { steps: 300 }),
     ),
+  },
+  {
+    name: 'readiness',
+    areas: ['readiness'],
+    lastSeed: 1,
+    load: loader<typeof Readiness>('test/broker/cluster/core/readiness-cases.ts', (module) => {
+      for (const check of Object.values(module.readinessCases)) check();
+    }),
   },
   {
     name: 'lease',

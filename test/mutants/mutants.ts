@@ -16,6 +16,7 @@ import { producerMutants } from './patches/producer.ts';
 import { queueMutants } from './patches/queue.ts';
 import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
+import { readinessMutants } from './patches/readiness.ts';
 import { repairMutants } from './patches/repair.ts';
 import { replicationMutants } from './patches/replication.ts';
 import { storageMutants } from './patches/storage.ts';
@@ -33,6 +34,7 @@ export const mutants: readonly Mutant[] = [
   ...raftMutants,
   ...raftStoreMutants,
   ...leaseMutants,
+  ...readinessMutants,
   ...accessMutants,
   ...groupMutants,
   ...kafkaGroupMutants,

@@ -20,7 +20,7 @@ describe('controller quorum', () => {
       const storageBefore = await storageOf(client, lost.id);
       await loseDisk(lost);
       lost.start();
-      await lost.ready();
+      await expectAdvice(lost, `cluster replace ${lost.id}`);
       await writer.waitForAcks(20);
       // Its new storage ID makes it a different voter, so the old one must be removed first.
       await expect(client.admin.addVoter(lost.id)).rejects.toMatchObject({
@@ -90,8 +90,9 @@ describe('controller quorum', () => {
       await survivor.ready();
       for (const node of others) {
         node.start();
-        await node.ready();
+        await expectAdvice(node, `cluster voters add ${node.id}`);
         await client.admin.addVoter(node.id);
+        await node.ready();
       }
       await waitForLeader(client, place, 3);
       const { voters } = await client.admin.describeCluster();
@@ -107,6 +108,13 @@ describe('controller quorum', () => {
       expect([...later.failures]).toEqual([]);
     }));
 });
+
+/** Waits until the node's `/readyz` asks for the command. */
+async function expectAdvice({ http }: ProcessNode, command: string): Promise<void> {
+  await expect
+    .poll(async () => (await fetch(`http://${http}/readyz`)).text(), { timeout: 30_000 })
+    .toContain(command);
+}
 
 async function loseDisk(node: ProcessNode): Promise<void> {
   await node.kill('SIGKILL');

@@ -93,8 +93,10 @@ describe('scaling under load', { timeout: 300_000 }, () => {
     for (const node of [3, 3001]) process.kill(cluster.pidOf(node), 'SIGKILL');
     await lost.kill('SIGKILL');
     await rm(lost.data, { recursive: true });
-    await recover(3);
+    await load.progress();
+    lost.start();
     await succeed(cluster, clusterReplaceCommand, '3,3001');
+    await lost.ready();
 
     expect(await cluster.supervisor(1).kill('SIGTERM')).toBe(0);
     await recover(1);

@@ -35,6 +35,7 @@ const values = {
   }),
   replicas: integer(1, 1000),
   controllers: oneOf(1, 3, 5),
+  heldPods: listOf(integer(0, 999)),
   tls: objectOf({ enabled: flag, secretName: optionalName }),
   auth: objectOf({
     enabled: flag,

@@ -57,7 +57,7 @@ function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi):
   });
 }
 
-function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi): void {
+function registerAdminService(router: MethodRouter, { admin, access, nodes }: BrokerApi): void {
   const registerChange = <Kind extends ClusterChangeKind>(
     kind: Kind,
     method: UnaryMethod<AdminChange<Kind>, AdminChangeResult<Kind>>,
@@ -103,6 +103,8 @@ function registerAdminService(router: MethodRouter, { admin, access }: BrokerApi
   router.unary(adminService.describeLogs, (context, { topic }) =>
     Promise.resolve({ topics: admin.describeLogs(context, topic || undefined) }),
   );
+  router.unary(adminService.describeNode, (context, request) => nodes.describe(context, request));
+  router.unary(adminService.setLogLevel, (context, request) => nodes.setLogLevel(context, request));
   router.stream(adminService.watchEvents, {
     open: admin.openEventSession.bind(admin),
     decode: (request) => request,

@@ -121,6 +121,15 @@ const resourceLabels = [
   ['lock', 'lock'],
 ] as const;
 
+/** The view with every series, or with only those that name no resource. */
+export function fixedMetricsView(hideNames: boolean): MetricsView {
+  return {
+    key: hideNames ? '' : 'all',
+    isVisible: (labels) =>
+      !hideNames || resourceLabels.every(([label]) => labels[label] === undefined),
+  };
+}
+
 /** Returns the access check for `/metrics`, which hides the resources that a client may not describe. */
 export function metricsAccessCheck(
   config: NodeConfig,

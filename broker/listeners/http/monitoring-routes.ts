@@ -77,7 +77,7 @@ export function serveMetrics(server: HttpServer, scrape: Scrape): void {
  * every partition, and Node delivers requests back to back without running timers, so hundreds in a
  * row would delay heartbeats until the broker's lease expired.
  */
-function coalesceScrapes(
+export function coalesceScrapes(
   registry: MetricsRegistry,
   clock: Clock,
 ): (view: MetricsView) => Promise<string> {

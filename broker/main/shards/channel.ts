@@ -5,6 +5,7 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import type { CommandContext } from '../../../client/cli/command.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { HttpCaller } from '../../listeners/http/access.ts';
 import type { ScrapeResult } from '../../listeners/http/monitoring-routes.ts';
@@ -24,7 +25,16 @@ type Query =
   | { readonly kind: 'readiness' }
   | { readonly kind: 'scrape'; readonly id: number; readonly caller: HttpCaller };
 
+/** The error that ended a shard's start-up. */
+export type StartFailure = Pick<HighwaterError, 'code' | 'message'>;
+
+interface StartListener {
+  onStarted(addresses: RunningNode['addresses']): void;
+  onFailed(failure: StartFailure): void;
+}
+
 type Report =
+  | { readonly kind: 'failed'; readonly failure: StartFailure }
   | { readonly kind: 'started'; readonly addresses: RunningNode['addresses'] }
   | { readonly kind: 'readiness'; readonly reasons: readonly string[] }
   | { readonly kind: 'scrape'; readonly id: number; readonly result: ScrapeResult };
@@ -58,6 +68,14 @@ export function answerSupervisor(node: RunningNode): void {
   send({ kind: 'started', addresses: node.addresses });
 }
 
+/** Tells the supervisor why this shard cannot start, and rethrows the error. */
+export async function reportStartFailure(caught: unknown): Promise<never> {
+  const { code, message } = HighwaterError.from(caught);
+  const report: Report = { kind: 'failed', failure: { code, message } };
+  await new Promise((resolve) => process.send?.(report, resolve) ?? resolve(undefined));
+  throw caught;
+}
+
 /** The supervisor's end of the channel to one process. Queries yield undefined if it is too slow. */
 export class ShardChannel {
   readonly #child: ChildProcess;
@@ -68,17 +86,16 @@ export class ShardChannel {
   #readiness: Promise<readonly string[] | undefined> | undefined;
   #resolveReadiness: ((reasons: readonly string[]) => void) | undefined;
 
-  constructor(
-    child: ChildProcess,
-    clock: Clock,
-    onStarted: (addresses: RunningNode['addresses']) => void,
-  ) {
+  constructor(child: ChildProcess, clock: Clock, listener: StartListener) {
     this.#child = child;
     this.#clock = clock;
     child.on('message', (report: Report) => {
       switch (report.kind) {
         case 'started':
-          onStarted(report.addresses);
+          listener.onStarted(report.addresses);
+          break;
+        case 'failed':
+          listener.onFailed(report.failure);
           break;
         case 'readiness':
           this.#resolveReadiness?.(report.reasons);

@@ -9,31 +9,41 @@ import type { HttpCaller } from '../../listeners/http/access.ts';
 import type { ScrapeResult } from '../../listeners/http/monitoring-routes.ts';
 import type { RunningNode } from '../node.ts';
 import type { NodeRuntime } from '../node-runtime.ts';
-import { ShardChannel, shardEnvironment } from './channel.ts';
+import { ShardChannel, type StartFailure, shardEnvironment } from './channel.ts';
 import type { ShardPlan } from './layout.ts';
 
 const restartBackoff = { minMs: 100, maxMs: 10_000 };
 /** A process that ran for this long was not in a crash loop. */
 const stableMs = 30_000;
+/** Start-up errors that mean a wrong setting, port or path, as opposed to damaged storage. */
+const settingErrors: readonly StartFailure['code'][] = [
+  'INVALID_CONFIG',
+  'NODE_MISMATCH',
+  'UNSUPPORTED_VERSION',
+];
+
+type Addresses = RunningNode['addresses'];
 
 export class Shard {
   readonly nodeId: NodeId;
   /**
-   * Resolves when the shard first listens. Rejects if it exits with an error before that, since a
-   * restart would not free a port or correct a setting.
+   * Resolves when the shard first listens, or with undefined if that attempt fails. Rejects if its
+   * settings are to blame, since a restart would not free a port or correct a setting.
    */
-  readonly started: Promise<RunningNode['addresses']>;
+  readonly started: Promise<Addresses | undefined>;
   readonly #runtime: NodeRuntime;
   readonly #environment: CommandContext['environment'];
   readonly #backoff = new Backoff(restartBackoff);
   #firstStart:
-    | { resolve(addresses: RunningNode['addresses']): void; reject(error: Error): void }
+    | { resolve(addresses: Addresses | undefined): void; reject(error: Error): void }
     | undefined;
   #child: ChildProcess | undefined;
   /** Set while the process is listening. */
   #channel: ShardChannel | undefined;
   #exitCode: Promise<number | null> = Promise.resolve(null);
   #restartTimer: Timer | undefined;
+  /** Set from a failed start until the shard listens again. */
+  #failure: string | undefined;
   #restarts = 0;
   #isStopping = false;
 
@@ -58,6 +68,7 @@ export class Shard {
   /** Why the shard is not ready. Empty if it is. */
   async readiness(): Promise<readonly string[]> {
     if (this.#isStopping) return ['stopping'];
+    if (this.#failure !== undefined) return [this.#failure];
     if (this.#child === undefined) return ['the process has exited and will be restarted'];
     if (this.#channel === undefined) return ['starting: joining the cluster or opening the logs'];
     return (await this.#channel.readiness()) ?? ['the process does not respond'];
@@ -100,31 +111,48 @@ export class Shard {
       shard: this.nodeId,
       pid: child.pid,
     });
-    const channel = new ShardChannel(child, clock, (addresses) => {
-      if (this.#child === child) this.#channel = channel;
-      this.#firstStart?.resolve(addresses);
-      this.#firstStart = undefined;
+    const channel = new ShardChannel(child, clock, {
+      onStarted: (addresses) => {
+        if (this.#child === child) this.#channel = channel;
+        this.#failure = undefined;
+        this.#firstStart?.resolve(addresses);
+      },
+      onFailed: (failure) => this.#onStartFailed(failure),
     });
+    // Unlike 'exit', 'close' comes after the last message, which may blame the settings.
+    child.once('close', () => this.#firstStart?.resolve(undefined));
     this.#exitCode = new Promise((resolve) => {
       const onEnd = (code: number | null, reason: string): void => {
         resolve(code);
-        if (this.#child === child) this.#onExit(code, reason, clock.now() - startMs);
+        if (this.#child === child) this.#onExit(reason, clock.now() - startMs);
       };
       child.once('exit', (code, signal) => onEnd(code, signal ?? `exit code ${code}`));
       child.on('error', ({ message }) => onEnd(exitCodes.failed, message));
     });
   }
 
-  #onExit(code: number | null, reason: string, uptimeMs: number): void {
+  #onStartFailed({ code, message }: StartFailure): void {
+    if (this.#isStopping) return;
+    if (settingErrors.includes(code)) {
+      const text = `the shard with node ID ${this.nodeId} failed to start: ${message}`;
+      this.#firstStart?.reject(new HighwaterError(code, text));
+    } else {
+      this.#runtime.logger.error(
+        'shard-failed',
+        'A shard cannot start; the others keep running. If its directory is damaged, follow "Repair a shard" in docs/operations/many-cores.md.',
+        { shard: this.nodeId, code, reason: message },
+      );
+    }
+    this.#failure = `failed to start (${code}); see the log`;
+  }
+
+  #onExit(reason: string, uptimeMs: number): void {
     const { clock, logger } = this.#runtime;
+    const wasStable = this.#channel !== undefined && uptimeMs >= stableMs;
     this.#child = undefined;
     this.#channel = undefined;
     if (this.#isStopping) return;
-    if (this.#firstStart !== undefined && code !== null && code !== exitCodes.ok) {
-      const message = `the shard with node ID ${this.nodeId} failed to start (${reason}); see its error above`;
-      return this.#firstStart.reject(new HighwaterError('INVALID_CONFIG', message));
-    }
-    if (uptimeMs >= stableMs) this.#backoff.reset();
+    if (wasStable) this.#backoff.reset();
     const delayMs = this.#backoff.nextDelayMs();
     logger.error('shard-exited', 'The process of a shard exited and will be restarted.', {
       shard: this.nodeId,

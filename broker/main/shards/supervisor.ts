@@ -1,6 +1,7 @@
 /** Runs the shards of a machine, and serves their combined health and metrics. It carries no records. */
 
 import { type CommandContext, exitCodes } from '../../../client/cli/command.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
@@ -17,7 +18,10 @@ import type { NodeRuntime } from '../node-runtime.ts';
 import type { ShardPlan } from './layout.ts';
 import { Shard } from './shard.ts';
 
-/** Runs the shards until the signal aborts, and returns the exit code. Throws if one cannot start. */
+/**
+ * Runs the shards until the signal aborts, and returns the exit code. Throws if none can start, or
+ * if the settings of one are wrong.
+ */
 export async function supervise(
   config: NodeConfig,
   plans: readonly ShardPlan[],
@@ -39,15 +43,21 @@ export async function supervise(
   });
 
   const announce = async (): Promise<void> => {
-    const [first] = await Promise.all(shards.map(({ started }) => started));
+    const first = (await Promise.all(shards.map(({ started }) => started))).find(Boolean);
+    if (signal.aborted) return;
+    if (first === undefined)
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        'every shard failed to start; see their errors above',
+      );
     server.route('/', (_request, response) =>
-      sendText(response, 200, `This is a supervisor. The web console is at ${first?.http}.\n`),
+      sendText(response, 200, `This is a supervisor. The web console is at ${first.http}.\n`),
     );
     output.value({
       node: config.nodeId,
       ...first,
       http,
-      console: first?.http,
+      console: first.http,
       shards: shards.map(({ nodeId }) => nodeId),
     });
   };

@@ -17,6 +17,9 @@ replicas: 3
 # The first 1, 3 or 5 pods are also controllers. After installation, the voters change only with
 # "highwater cluster voters".
 controllers: 3
+# The numbers of pods, such as [0], that keep their volume but run no node, for "highwater cluster recover" or
+# "highwater log verify". A change restarts nothing: delete a pod to apply it.
+heldPods: []
 
 # Further node settings, such as "memory-bytes: 1073741824". See docs/reference/configuration.md.
 settings: {}

@@ -2,9 +2,13 @@
 
 import { write, writeSync } from 'node:fs';
 import { type DestinationStream, type Logger as PinoLogger, pino } from 'pino';
-import type { LogFields, Logger } from '../logger.ts';
-
-export type LogLevel = 'debug' | 'info' | 'warn' | 'error' | 'silent';
+import {
+  type LogFields,
+  type Logger,
+  type LogLevel,
+  type LogThreshold,
+  logLevels,
+} from '../logger.ts';
 
 /** Call `flush` before a forced exit to write buffered lines. */
 interface FlushableLogger {
@@ -16,22 +20,22 @@ interface FlushableLogger {
 let standardError: LogStream | undefined;
 
 /** Creates a logger for stderr. Commands use stdout for their results. */
-export function pinoLogger(level: LogLevel): FlushableLogger {
+export function pinoLogger(threshold: LogThreshold): FlushableLogger {
   standardError ??= new LogStream(2);
   const stream = standardError;
-  return { logger: loggerTo(stream, level), flush: () => stream.flush() };
+  return { logger: loggerTo(stream, threshold), flush: () => stream.flush() };
 }
 
 /** Creates a logger for any stream. */
-export function loggerTo(stream: DestinationStream, level: LogLevel): Logger {
+export function loggerTo(stream: DestinationStream, threshold: LogThreshold): Logger {
   const options = {
-    level,
+    level: 'debug',
     base: null,
     timestamp: () => `,"time":"${new Date().toISOString()}"`,
     formatters: { level: (label: string) => ({ level: label }) },
     serializers: { error: describeError },
   };
-  return wrap(pino(options, stream));
+  return wrap(pino(options, stream), threshold);
 }
 
 /** Logs `error.name` as the type. pino would use the class name, which a bundler can change. */
@@ -39,14 +43,18 @@ function describeError(error: unknown): unknown {
   return error instanceof Error ? { ...pino.stdSerializers.err(error), type: error.name } : error;
 }
 
-function wrap(inner: PinoLogger): Logger {
-  const line = (event: string, fields: LogFields | undefined) => ({ event, ...fields });
+/** Filters by level here, because pino's child loggers may keep the level that they were created with. */
+function wrap(inner: PinoLogger, threshold: LogThreshold): Logger {
+  const at = (level: LogLevel) => (event: string, message: string, fields?: LogFields) => {
+    if (logLevels.indexOf(level) >= logLevels.indexOf(threshold.level))
+      inner[level]({ event, ...fields }, message);
+  };
   return {
-    debug: (event, message, fields) => inner.debug(line(event, fields), message),
-    info: (event, message, fields) => inner.info(line(event, fields), message),
-    warn: (event, message, fields) => inner.warn(line(event, fields), message),
-    error: (event, message, fields) => inner.error(line(event, fields), message),
-    with: (fields) => wrap(inner.child(fields)),
+    debug: at('debug'),
+    info: at('info'),
+    warn: at('warn'),
+    error: at('error'),
+    with: (fields) => wrap(inner.child(fields), threshold),
   };
 }
 

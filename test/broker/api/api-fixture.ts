@@ -70,6 +70,7 @@ export function serveApi(
     queueCoordinator: undefined as never,
     logger: silentLogger,
     random: new SeededRandom(1),
+    agent: undefined as never,
     leaders: undefined as never,
     calls: new BrokerCalls({
       nodeId: nodeId(1),

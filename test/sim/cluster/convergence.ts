@@ -46,6 +46,15 @@ export async function converge(
         state === 'up' && running !== undefined && (running.broker?.readiness().length ?? 0) === 0,
     ),
   );
+  await expectWithin(
+    cluster,
+    'every broker is ready, or names the command that restores its vote',
+    () =>
+      cluster.brokers.every(
+        ({ running }) =>
+          running?.readiness.isReady === true || running?.readiness.voteRepair !== undefined,
+      ),
+  );
   // A reassignment request that is being retried may only take effect now.
   await expectWithin(cluster, 'the last admin request completes', () => !operator.isActing);
   await expectWithin(cluster, 'every partition has a leader and a full ISR', () =>

@@ -304,6 +304,8 @@ export class SimNode {
       keyValue: this.storage.mount(clock),
       objectStore: this.#options.bucket?.mount(clock),
       logger,
+      logThreshold: { level: 'info' },
+      version: 'simulated',
       network: this.#world.network.of(this.id),
       createRpcServer: () => this.#rpc.host(this.host, clock, logger).createServer(),
       createHttpServer: () => noopHttpServer,

@@ -24,6 +24,7 @@ async function clusterWith(roles: ClusterSwarm['roles'], replicas: readonly numb
   return {
     cluster,
     runCli: (command: Command, line: string) => runSimulated(operator, command, line),
+    removeVoter: (id: number) => run(client.admin.removeVoter(id)),
     /** Ends a node, and starts it again with `settings` once it is fenced. */
     restart: async (
       id: number,
@@ -57,6 +58,46 @@ describe('cluster replace', () => {
       expect(cluster.image.voters).toHaveLength(voters);
     },
   );
+
+  it.each([
+    ['brokers and controllers', [both, both, both], [1, 2, 3]],
+    ['controllers', [both, 'controller', 'controller'], [1]],
+  ] as const)(
+    'keeps the quorum when two disks of %s are replaced in turn, paced by readiness',
+    async (_, roles, replicas) => {
+      const { cluster, runCli, restart } = await clusterWith(roles, replicas);
+      const { time } = cluster.world;
+      const unready = () =>
+        cluster.nodes
+          .filter(({ running }) => running?.readiness.isReady !== true)
+          .map(({ id }) => id);
+      for (const id of [3, 2]) {
+        await restart(id, 'loseDisk');
+        await time.advance(5_000);
+        expect(unready()).toEqual([id]);
+        const command = `"highwater cluster replace ${id}"`;
+        expect(cluster.node(id)?.running?.readiness.reasons).toEqual([
+          expect.stringContaining(command),
+        ]);
+        expect((await runCli(clusterHealthCommand, '')).out).toContain(command);
+        expect(await runCli(clusterReplaceCommand, String(id))).toMatchObject({ code: 0 });
+        await time.runUntil(() => unready().length === 0, 5_000);
+      }
+      expect(await runCli(clusterHealthCommand, '')).toMatchObject({ code: 0 });
+      cluster.node(2)?.kill();
+      cluster.node(3)?.kill();
+      await time.advance(5_000);
+      expect(unready()).toEqual([2, 3]);
+    },
+  );
+
+  it('is not healthy after a replacement that stopped halfway', async () => {
+    const { runCli, restart, removeVoter } = await clusterWith([both, both, both], [1, 2, 3]);
+    await removeVoter(3);
+    await restart(3, 'loseDisk');
+    const { out } = await runCli(clusterHealthCommand, '--wait --wait-timeout 3000');
+    expect(out).toContain('"highwater cluster voters add 3"');
+  });
 
   it('needs no edit of quorum on other nodes, even after every voter has a new address', async () => {
     const { cluster, runCli, restart } = await clusterWith([both, both, both, 'broker'], [1, 2, 3]);

@@ -43,6 +43,7 @@ describe('the Helm chart', () => {
     ['replica=3', 'replica'],
     ['controllers=2', 'controllers'],
     ['replicas=2', 'controllers (3) cannot exceed replicas (2)'],
+    ['heldPods={3}', 'the pods are numbered 0 to 2'],
     ['fullnameOverride=1st', 'must start with a letter'],
     [`${insecure},networkPolicy.enabled=false`, 'anyone who reaches the peer port'],
     ['tls.enabled=false', 'auth.enabled requires tls.enabled'],
@@ -74,6 +75,14 @@ describe('the Helm chart', () => {
     const podsOf = async (replicas: number) =>
       findWorkload(await render(allFeatures, `--set=replicas=${replicas}`), 'StatefulSet').template;
     expect(await podsOf(9)).toEqual(await podsOf(3));
+  });
+
+  it('holds a pod without restarting the others or waiting for the users job', async () => {
+    const held = await render(allFeatures, '--set=heldPods={0,2}');
+    expect(findWorkload(held, 'StatefulSet')).toEqual(
+      findWorkload(await render(allFeatures), 'StatefulSet'),
+    );
+    expect(held).not.toContain('kind: Job');
   });
 
   it('is accepted by kube-apiserver under strict validation and the restricted pod security standard', async () => {

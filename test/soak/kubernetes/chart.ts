@@ -18,6 +18,7 @@ export interface Container {
     readonly value?: string;
     readonly valueFrom?:
       | { readonly fieldRef: { readonly fieldPath: string } }
+      | { readonly configMapKeyRef: { readonly key: string } }
       | { readonly secretKeyRef: { readonly name: string; readonly key: string } };
   }[];
   readonly volumeMounts: readonly { readonly name: string; readonly mountPath: string }[];
@@ -70,16 +71,25 @@ export function render(...flags: readonly string[]): Promise<string> {
 }
 
 export function findWorkload(manifests: string, kind: 'StatefulSet' | 'Job'): Workload {
-  const found = parseAllDocuments(manifests).find((document) => document.get('kind') === kind);
-  invariant(found !== undefined, `the chart has a ${kind}`);
-  return (found.toJS() as { readonly spec: Workload }).spec;
+  return (findObject(manifests, kind) as { readonly spec: Workload }).spec;
 }
 
-/** Resolves references to the pod's fields, to Secrets and to earlier variables. */
+export function findConfigMap(manifests: string): Record<string, string> {
+  return (findObject(manifests, 'ConfigMap') as { readonly data: Record<string, string> }).data;
+}
+
+function findObject(manifests: string, kind: string): unknown {
+  const found = parseAllDocuments(manifests).find((document) => document.get('kind') === kind);
+  invariant(found !== undefined, `the chart has a ${kind}`);
+  return found.toJS();
+}
+
+/** Resolves references to the pod's fields, to Secrets, to the ConfigMap and to earlier variables. */
 export function environmentOf(
   { env }: Container,
   fields: Readonly<Record<string, string>>,
   readSecret: (name: string, key: string) => string,
+  configMap: Readonly<Record<string, string>>,
 ): Record<string, string> {
   const resolved: Record<string, string> = {};
   for (const { name, value = '', valueFrom } of env) {
@@ -89,6 +99,8 @@ export function environmentOf(
         (reference, other: string) => resolved[other] ?? reference,
       );
     else if ('fieldRef' in valueFrom) resolved[name] = fields[valueFrom.fieldRef.fieldPath] ?? '';
+    else if ('configMapKeyRef' in valueFrom)
+      resolved[name] = configMap[valueFrom.configMapKeyRef.key] ?? '';
     else resolved[name] = readSecret(valueFrom.secretKeyRef.name, valueFrom.secretKeyRef.key);
   }
   return resolved;

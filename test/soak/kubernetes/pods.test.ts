@@ -1,5 +1,5 @@
 /** Runs the commands and environments of the deployment files as processes in network namespaces. */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
@@ -9,6 +9,7 @@ import {
   allFeatures,
   createCertificates,
   environmentOf,
+  findConfigMap,
   findWorkload,
   render,
   skipWithoutTools,
@@ -58,6 +59,35 @@ describe("the chart's pods", () => {
       'highwater cluster health --wait; highwater cluster describe',
     );
     expect(description).toMatch(/highwater-3\.highwater-nodes.*zone-0/);
+  });
+
+  it('get a lost vote back, and recover a lost quorum in a held pod, without the bootstrap Service', async (context) => {
+    skipWithoutTools(context);
+    const values = [allFeatures, '--set=replicas=3'];
+    const release = new Release(await PodNetwork.create(context), await render(...values));
+    await release.install();
+    await release.exec('highwater topic create kept');
+    release.emptyBootstrapService();
+
+    await release.recreate([2], { losesVolume: true });
+    await release.expectUnready(2, 'highwater cluster replace 3');
+    await release.exec('highwater cluster replace 3; highwater cluster health --wait');
+
+    await release.recreate([1, 2], { losesVolume: true });
+    release.configMap = findConfigMap(await render(...values, '--set=heldPods={0}'));
+    await release.recreate([0]);
+    await release.expectUnready(0, 'held');
+    await release.exec('highwater cluster recover --data /var/lib/highwater/data --accept-loss');
+    release.configMap = findConfigMap(await render(...values));
+    await release.recreate([0]);
+    for (const ordinal of [1, 2]) {
+      const command = `highwater cluster voters add ${ordinal + 1}`;
+      await release.expectUnready(ordinal, command);
+      await release.exec(command);
+    }
+    expect(await release.exec('highwater cluster health --wait; highwater topic list')).toContain(
+      'kept',
+    );
   });
 });
 
@@ -144,16 +174,19 @@ async function expectProgress(pods: readonly Pod[]): Promise<void> {
 
 /** Plays the StatefulSet controller, the kubelets and DNS for the rendered chart. */
 class Release {
+  configMap: Record<string, string>;
   readonly #network: PodNetwork;
   readonly #statefulSet: Workload;
   readonly #job: Workload;
   readonly #hosts: number[];
   #pods: Pod[] = [];
   #nextCommandHost = 40;
+  #bootstrapName = 'highwater';
 
   constructor(network: PodNetwork, manifests: string) {
     this.#network = network;
     this.#statefulSet = findWorkload(manifests, 'StatefulSet');
+    this.configMap = findConfigMap(manifests);
     this.#job = findWorkload(manifests, 'Job');
     this.#hosts = Array.from({ length: this.#statefulSet.replicas }, (_, ordinal) => 10 + ordinal);
   }
@@ -178,6 +211,33 @@ class Release {
     const [{ readinessProbe }] = this.#statefulSet.template.spec.containers;
     await sleep(1000 * (readinessProbe.initialDelaySeconds ?? 0));
     await this.#waitFor('readinessProbe', host);
+  }
+
+  /** Deletes pods, and waits until their successors are alive. */
+  async recreate(ordinals: readonly number[], { losesVolume = false } = {}): Promise<void> {
+    for (const ordinal of ordinals) expect(await this.#pods[ordinal]?.stop()).toBe(0);
+    for (const ordinal of ordinals) {
+      if (losesVolume)
+        rmSync(join(this.#network.volume(`data-${ordinal}`), 'data'), { recursive: true });
+      const host = this.#nextCommandHost++;
+      this.#hosts[ordinal] = host;
+      this.#publish();
+      this.#pods[ordinal] = this.#start(this.#statefulSet, ordinal, host);
+      await this.#waitFor('livenessProbe', host);
+    }
+  }
+
+  /** Waits until the pod logs `reason`, and checks that its readiness probe fails. */
+  async expectUnready(ordinal: number, reason: string): Promise<void> {
+    await expect.poll(() => this.#pods[ordinal]?.output, patiently).toContain(reason);
+    const url = `https://${ipOf(this.#hosts[ordinal] ?? 0)}:9094/readyz`;
+    await expect(this.#network.probe(url)).rejects.toThrow('503');
+  }
+
+  /** Makes the bootstrap Service useless, as it is while no pod is ready. */
+  emptyBootstrapService(): void {
+    this.#bootstrapName = 'unused';
+    this.#publish();
   }
 
   runUsersJob(): Promise<string> {
@@ -209,8 +269,11 @@ class Release {
       host,
       view: 'inside',
       command: command ?? [...container.command, ...container.args],
-      env: environmentOf(container, fields, (name, key) =>
-        readFileSync(this.#secretPath(name, key), 'utf8'),
+      env: environmentOf(
+        container,
+        fields,
+        (name, key) => readFileSync(this.#secretPath(name, key), 'utf8'),
+        this.configMap,
       ),
       mounts: Object.fromEntries(
         container.volumeMounts.map(({ name, mountPath }) => [mountPath, volumeOf(name)]),
@@ -232,7 +295,7 @@ class Release {
     const records = (podDomain: string, serviceDomain: string) =>
       this.#hosts.map(
         (host, ordinal) =>
-          `${ipOf(host)} highwater-${ordinal}.${podDomain} highwater.${serviceDomain}`,
+          `${ipOf(host)} highwater-${ordinal}.${podDomain} ${this.#bootstrapName}.${serviceDomain}`,
       );
     this.#network.publish('inside', records(`${this.#statefulSet.serviceName}.${domain}`, domain));
     this.#network.publish('outside', records('streams.example.org', 'streams.example.org'));

@@ -14,6 +14,7 @@ import type { SettingChanges } from '../../../cluster/controller-gateway.ts';
 import { clusterError, type ErrorMapping, topicError } from '../errors.ts';
 import { toTopicRef } from '../partitions.ts';
 import type { KafkaRouter } from '../router.ts';
+import { decodeLoggerChanges, loggerEntries, requireBroker } from './broker-logger.ts';
 import {
   brokerConfigEntries,
   type ConfigEntry,
@@ -83,9 +84,21 @@ const groups: Configurable = {
   toError: clusterError,
 };
 
+const loggers: Configurable = {
+  describe: async ({ nodes }, context, name) =>
+    loggerEntries(await nodes.logLevel(context, requireBroker(parseBroker(name)))),
+  alter: ({ nodes }, context, name, changes) =>
+    nodes.setLogLevel(context, {
+      nodeId: requireBroker(parseBroker(name)),
+      ...decodeLoggerChanges(changes),
+    }),
+  toError: clusterError,
+};
+
 const resourceTypes = new Map([
   [2, topics],
   [4, brokers],
+  [8, loggers],
   [32, groups],
 ]);
 

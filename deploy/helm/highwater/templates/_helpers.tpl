@@ -80,7 +80,9 @@ remote-storage: {{ quote . }}
 {{/* Signs the command line in as the super-user. */}}
 {{- define "highwater.clientEnv" -}}
 - name: HIGHWATER_BROKERS
+  {{- /* The bootstrap Service has only ready pods, and repairs must work when there are none. */}}
   value: {{ include "highwater.bootstrapHost" . }}:9092
+    {{- range until (int .Values.controllers) }},{{ include "highwater.name" $ }}-{{ . }}.{{ include "highwater.podDomain" $ }}:9092{{ end }}
 {{- if .Values.tls.enabled }}
 - name: HIGHWATER_CLIENT_TLS_CA
   value: /run/secrets/highwater/tls/ca.crt

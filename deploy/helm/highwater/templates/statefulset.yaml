@@ -47,6 +47,7 @@ spec:
           command: [sh, -euc]
           args:
             - |
+              case " $HELD_PODS " in *" ${POD_NAME##*-} "*) exec node --input-type=commonjs -e "$HOLD_SCRIPT";; esac
               id=$((${POD_NAME##*-} + 1))
               roles=broker
               if [ "$id" -le {{ .Values.controllers }} ]; then roles=broker,controller; fi
@@ -61,6 +62,12 @@ spec:
             - name: POD_NAME
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            - name: HELD_PODS
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}-held, key: pods }
+            - name: HOLD_SCRIPT
+              valueFrom:
+                configMapKeyRef: { name: {{ $name }}-held, key: script }
             - name: HIGHWATER_MACHINE
               valueFrom:
                 fieldRef: { fieldPath: spec.nodeName }
@@ -99,7 +106,7 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          # /readyz succeeds once the node's replicas are in sync, which paces updates and evictions.
+          # /readyz succeeds once the node's replicas and its vote are back, which paces updates and evictions.
           readinessProbe:
             httpGet: { path: /readyz, port: http, scheme: {{ $scheme }} }
             initialDelaySeconds: {{ .Values.readinessDelaySeconds }}

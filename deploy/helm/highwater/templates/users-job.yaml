@@ -1,4 +1,5 @@
-{{- if .Values.auth.usersSecretName -}}
+{{- /* Pods are held when the cluster has no quorum, and Helm would wait for the job in vain. */ -}}
+{{- if and .Values.auth.usersSecretName (not .Values.heldPods) -}}
 apiVersion: batch/v1
 kind: Job
 metadata:

@@ -9,6 +9,11 @@
 {{- if gt (int .controllers) (int .replicas) }}
   {{- fail (printf "controllers (%v) cannot exceed replicas (%v)" .controllers .replicas) }}
 {{- end }}
+{{- range .heldPods }}
+  {{- if ge (int .) (int $.Values.replicas) }}
+    {{- fail (printf "heldPods lists %v, but the pods are numbered 0 to %d" . (sub $.Values.replicas 1)) }}
+  {{- end }}
+{{- end }}
 
 {{- if not (or .tls.enabled .networkPolicy.enabled) }}
   {{- fail "without TLS, anyone who reaches the peer port controls the cluster; set tls.enabled or networkPolicy.enabled" }}

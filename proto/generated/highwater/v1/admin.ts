@@ -1580,6 +1580,261 @@ export const AlterBrokerResponse = {
   },
 };
 
+export interface DescribeNodeRequest {
+  /** A broker or controller. Defaults to the responding broker. */
+  readonly nodeId?: NodeId | undefined;
+  readonly withSettings: boolean;
+  readonly withMetrics: boolean;
+  /** Leaves out the metrics that name a topic, group, transactional ID or lock. This is forced unless
+   * the caller may describe all of them. */
+  readonly hideNames: boolean;
+  /** Asks for a page of a controller's own copy of the event journal, from this sequence number. */
+  readonly eventsFrom?: number | undefined;
+}
+
+export const DescribeNodeRequest = {
+  write(message: DescribeNodeRequest, writer: Writer): Writer {
+    if (message.nodeId !== undefined) writer.uint32(8).uint32(message.nodeId);
+    if (message.withSettings) writer.uint32(16).bool(message.withSettings);
+    if (message.withMetrics) writer.uint32(24).bool(message.withMetrics);
+    if (message.hideNames) writer.uint32(32).bool(message.hideNames);
+    if (message.eventsFrom !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.eventsFrom);
+    return writer;
+  },
+  encode(message: DescribeNodeRequest): readonly Uint8Array[] {
+    return [DescribeNodeRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeNodeRequest {
+    let nodeId_: NodeId | undefined = undefined;
+    let withSettings_: boolean = false;
+    let withMetrics_: boolean = false;
+    let hideNames_: boolean = false;
+    let eventsFrom_: number | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 16: withSettings_ = reader.bool(); break;
+        case 24: withMetrics_ = reader.bool(); break;
+        case 32: hideNames_ = reader.bool(); break;
+        case 40: eventsFrom_ = readVarint64(reader, 'uint64', 'events_from'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, withSettings: withSettings_, withMetrics: withMetrics_, hideNames: hideNames_, eventsFrom: eventsFrom_ };
+  },
+  decode(bytes: Uint8Array): DescribeNodeRequest {
+    return decodeMessage('DescribeNodeRequest', bytes, (reader) => DescribeNodeRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeNodeResponse {
+  readonly nodeId: NodeId;
+  /** The versions of Highwater and Node.js. */
+  readonly version: string;
+  /** Epoch milliseconds, by the node's clock. */
+  readonly timeMs: number;
+  /** What /readyz reports. Empty if the node is ready. */
+  readonly notReadyReasons: readonly string[];
+  /** The one of those reasons that names a command, if the node needs one to get its vote. */
+  readonly voteRepair?: string | undefined;
+  readonly logLevel: string;
+  /** The brokers and controllers that this node knows of, including itself. */
+  readonly knownNodes: readonly NodeId[];
+  /** Absent on a node without the controller role. */
+  readonly raft?: RaftDescription | undefined;
+  /** Secrets, and the locations of keys, certificates and tokens, are given as "(hidden)". */
+  readonly settings: readonly Setting[];
+  /** In Prometheus's text format. */
+  readonly metrics: string;
+  readonly events: readonly JournalEvent[];
+  /** The `events_from` of the next page, if there is one. */
+  readonly nextEvent?: number | undefined;
+  /** Metrics and events may have been left out because of the names in them. */
+  readonly hidesNames: boolean;
+}
+
+export const DescribeNodeResponse = {
+  write(message: DescribeNodeResponse, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.version.length > 0) writer.uint32(18).string(message.version);
+    if (message.timeMs !== 0) writeVarint64(writer.uint32(24), 'int64', message.timeMs);
+    for (const item of message.notReadyReasons) writer.uint32(34).string(item);
+    if (message.voteRepair !== undefined) writer.uint32(42).string(message.voteRepair);
+    if (message.logLevel.length > 0) writer.uint32(50).string(message.logLevel);
+    if (message.knownNodes.length > 0) { writer.uint32(58).fork(); for (const item of message.knownNodes) writer.uint32(item); writer.ldelim(); }
+    if (message.raft !== undefined) RaftDescription.write(message.raft, writer.uint32(66).fork()).ldelim();
+    for (const item of message.settings) Setting.write(item, writer.uint32(74).fork()).ldelim();
+    if (message.metrics.length > 0) writer.uint32(82).string(message.metrics);
+    for (const item of message.events) JournalEvent.write(item, writer.uint32(90).fork()).ldelim();
+    if (message.nextEvent !== undefined) writeVarint64(writer.uint32(96), 'uint64', message.nextEvent);
+    if (message.hidesNames) writer.uint32(104).bool(message.hidesNames);
+    return writer;
+  },
+  encode(message: DescribeNodeResponse): readonly Uint8Array[] {
+    return [DescribeNodeResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeNodeResponse {
+    let nodeId_: NodeId = 0 as NodeId;
+    let version_: string = '';
+    let timeMs_: number = 0;
+    const notReadyReasons_: string[] = [];
+    let voteRepair_: string | undefined = undefined;
+    let logLevel_: string = '';
+    const knownNodes_: NodeId[] = [];
+    let raft_: RaftDescription | undefined = undefined;
+    const settings_: Setting[] = [];
+    let metrics_: string = '';
+    const events_: JournalEvent[] = [];
+    let nextEvent_: number | undefined = undefined;
+    let hidesNames_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: version_ = countValue(reader.string()); break;
+        case 24: timeMs_ = readVarint64(reader, 'int64', 'time_ms'); break;
+        case 34: checkListLimit(notReadyReasons_.length, 'not_ready_reasons'); notReadyReasons_.push(countLongName(countValue(reader.string()))); break;
+        case 42: voteRepair_ = countValue(reader.string()); break;
+        case 50: logLevel_ = countValue(reader.string()); break;
+        case 58: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(knownNodes_.length, 'known_nodes'); knownNodes_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'known_nodes'))); } checkEnd(reader, stop); break; }
+        case 56: checkListLimit(knownNodes_.length, 'known_nodes'); knownNodes_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'known_nodes'))); break;
+        case 66: raft_ = RaftDescription.read(reader, beginNested(reader)); break;
+        case 74: checkListLimit(settings_.length, 'settings'); settings_.push(Setting.read(reader, beginNested(reader))); break;
+        case 82: metrics_ = countValue(reader.string()); break;
+        case 90: checkListLimit(events_.length, 'events'); events_.push(JournalEvent.read(reader, beginNested(reader))); break;
+        case 96: nextEvent_ = readVarint64(reader, 'uint64', 'next_event'); break;
+        case 104: hidesNames_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, version: version_, timeMs: timeMs_, notReadyReasons: notReadyReasons_, voteRepair: voteRepair_, logLevel: logLevel_, knownNodes: knownNodes_, raft: raft_, settings: settings_, metrics: metrics_, events: events_, nextEvent: nextEvent_, hidesNames: hidesNames_ };
+  },
+  decode(bytes: Uint8Array): DescribeNodeResponse {
+    return decodeMessage('DescribeNodeResponse', bytes, (reader) => DescribeNodeResponse.read(reader, reader.len));
+  },
+};
+
+/** A controller's own view of the quorum. */
+export interface RaftDescription {
+  /** "follower", "pre-candidate", "candidate" or "leader". */
+  readonly role: string;
+  readonly term: number;
+  readonly leader?: NodeId | undefined;
+  readonly voters: readonly NodeId[];
+  readonly commitIndex: number;
+}
+
+export const RaftDescription = {
+  write(message: RaftDescription, writer: Writer): Writer {
+    if (message.role.length > 0) writer.uint32(10).string(message.role);
+    if (message.term !== 0) writeVarint64(writer.uint32(16), 'uint64', message.term);
+    if (message.leader !== undefined) writer.uint32(24).uint32(message.leader);
+    if (message.voters.length > 0) { writer.uint32(34).fork(); for (const item of message.voters) writer.uint32(item); writer.ldelim(); }
+    if (message.commitIndex !== 0) writeVarint64(writer.uint32(40), 'uint64', message.commitIndex);
+    return writer;
+  },
+  encode(message: RaftDescription): readonly Uint8Array[] {
+    return [RaftDescription.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RaftDescription {
+    let role_: string = '';
+    let term_: number = 0;
+    let leader_: NodeId | undefined = undefined;
+    const voters_: NodeId[] = [];
+    let commitIndex_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: role_ = countValue(reader.string()); break;
+        case 16: term_ = readVarint64(reader, 'uint64', 'term'); break;
+        case 24: leader_ = applyBrand(makeNodeId, reader.uint32(), 'leader'); break;
+        case 34: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(voters_.length, 'voters'); voters_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'voters'))); } checkEnd(reader, stop); break; }
+        case 32: checkListLimit(voters_.length, 'voters'); voters_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'voters'))); break;
+        case 40: commitIndex_ = readVarint64(reader, 'uint64', 'commit_index'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { role: role_, term: term_, leader: leader_, voters: voters_, commitIndex: commitIndex_ };
+  },
+  decode(bytes: Uint8Array): RaftDescription {
+    return decodeMessage('RaftDescription', bytes, (reader) => RaftDescription.read(reader, reader.len));
+  },
+};
+
+export interface SetLogLevelRequest {
+  /** A broker or controller. Defaults to the responding broker. */
+  readonly nodeId?: NodeId | undefined;
+  /** "debug", "info", "warn", "error" or "silent", or "reset" for the level that the node started with. */
+  readonly level: string;
+  /** Validates the request without changing anything. */
+  readonly validateOnly?: boolean | undefined;
+}
+
+export const SetLogLevelRequest = {
+  write(message: SetLogLevelRequest, writer: Writer): Writer {
+    if (message.nodeId !== undefined) writer.uint32(8).uint32(message.nodeId);
+    if (message.level.length > 0) writer.uint32(18).string(message.level);
+    if (message.validateOnly !== undefined) writer.uint32(24).bool(message.validateOnly);
+    return writer;
+  },
+  encode(message: SetLogLevelRequest): readonly Uint8Array[] {
+    return [SetLogLevelRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): SetLogLevelRequest {
+    let nodeId_: NodeId | undefined = undefined;
+    let level_: string = '';
+    let validateOnly_: boolean | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: level_ = countValue(reader.string()); break;
+        case 24: validateOnly_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, level: level_, validateOnly: validateOnly_ };
+  },
+  decode(bytes: Uint8Array): SetLogLevelRequest {
+    return decodeMessage('SetLogLevelRequest', bytes, (reader) => SetLogLevelRequest.read(reader, reader.len));
+  },
+};
+
+export interface SetLogLevelResponse {
+  /** The level now in effect. */
+  readonly logLevel: string;
+}
+
+export const SetLogLevelResponse = {
+  write(message: SetLogLevelResponse, writer: Writer): Writer {
+    if (message.logLevel.length > 0) writer.uint32(10).string(message.logLevel);
+    return writer;
+  },
+  encode(message: SetLogLevelResponse): readonly Uint8Array[] {
+    return [SetLogLevelResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): SetLogLevelResponse {
+    let logLevel_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: logLevel_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { logLevel: logLevel_ };
+  },
+  decode(bytes: Uint8Array): SetLogLevelResponse {
+    return decodeMessage('SetLogLevelResponse', bytes, (reader) => SetLogLevelResponse.read(reader, reader.len));
+  },
+};
+
 export interface DrainBrokerRequest {
   readonly requestId: string;
   readonly nodeId: NodeId;
@@ -2348,6 +2603,10 @@ export const adminService = {
   describeLogs: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeLogs', request: DescribeLogsRequest, response: DescribeLogsResponse } satisfies UnaryMethod<DescribeLogsRequest, DescribeLogsResponse>,
   /** Changes the broker settings that take effect without a restart. */
   alterBroker: { kind: 'unary', path: '/highwater.v1.AdminService/AlterBroker', request: AlterBrokerRequest, response: AlterBrokerResponse } satisfies UnaryMethod<AlterBrokerRequest, AlterBrokerResponse>,
+  /** Returns what one node knows about itself. The broker relays the call to it. Needs no quorum. */
+  describeNode: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeNode', request: DescribeNodeRequest, response: DescribeNodeResponse } satisfies UnaryMethod<DescribeNodeRequest, DescribeNodeResponse>,
+  /** Changes one node's log level until it restarts. Relayed like DescribeNode, and safe to retry. */
+  setLogLevel: { kind: 'unary', path: '/highwater.v1.AdminService/SetLogLevel', request: SetLogLevelRequest, response: SetLogLevelResponse } satisfies UnaryMethod<SetLogLevelRequest, SetLogLevelResponse>,
   /** Starts transferring all leaderships away from a broker. */
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
   /** Starts reassigning all replicas of a broker, which is unregistered once it has none. */

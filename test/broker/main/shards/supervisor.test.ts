@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
-import { mkdtemp, writeFile } from 'node:fs/promises';
+import { mkdtemp, rename, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
@@ -56,10 +56,34 @@ describe('highwater server --shards', () => {
     expect(status).toBe(2);
   });
 
-  it('exits if a shard cannot start', { tags: 'slow' }, () => {
+  it('exits if the directories are in use', { tags: 'slow' }, () => {
     const { status, stderr } = runAnother('--shards', '2', '--http-listen', '127.0.0.1:0');
-    expect(stderr).toMatch(/Another process is using.*failed to start/s);
+    expect(stderr).toMatch(/failed to start: Another process is using/);
     expect(status).toBeGreaterThan(0);
+  });
+
+  it('runs the other shards while one has a corrupt directory, and recovers once that is moved away', {
+    tags: 'slow',
+    timeout: 90_000,
+  }, async () => {
+    const supervisor = cluster.supervisor(1);
+    const damaged = join(supervisor.data, 'shards/1');
+    await supervisor.kill('SIGTERM');
+    await writeFile(join(damaged, 'identity'), 'garbage');
+    supervisor.start();
+    await expect
+      .poll(() => get('/readyz'), { timeout: 30_000 })
+      .toBe('503 node 1001: failed to start (CORRUPT_LOG); see the log\n');
+    expect(await get('/metrics')).toContain(
+      'highwater_ready{node="1"} 1\nhighwater_ready{node="1001"} 0\n',
+    );
+    await expect
+      .poll(() => supervisor.log.join(''), { timeout: 30_000 })
+      .toMatch(/shard-failed.*identity is damaged.*"delayMs":200/s);
+    await supervisor.kill('SIGTERM');
+    await rename(damaged, join(supervisor.data, 'damaged-1'));
+    supervisor.start();
+    await supervisor.ready();
   });
 
   it('leaves no process behind when the supervisor is killed', async () => {

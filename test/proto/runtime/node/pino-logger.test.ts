@@ -2,12 +2,13 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, test } from 'vitest';
+import type { LogThreshold } from '../../../../proto/runtime/logger.ts';
 import { loggerTo } from '../../../../proto/runtime/node/pino-logger.ts';
 
 describe('pino logger', () => {
   test('writes one JSON line for each event, with ids, levels and exact 64-bit numbers', () => {
     const lines: string[] = [];
-    const logger = loggerTo({ write: (line: string) => lines.push(line) }, 'info');
+    const logger = loggerTo({ write: (line: string) => lines.push(line) }, { level: 'info' });
     logger.debug('hidden', 'Below the level.');
     logger
       .with({ nodeId: 1 })
@@ -20,10 +21,22 @@ describe('pino logger', () => {
     expect(JSON.parse(lines[1] ?? '')).toMatchObject({ level: 'error', error: { message: 'EIO' } });
   });
 
+  test('applies a new level to child loggers that already exist', () => {
+    const lines: string[] = [];
+    const threshold: LogThreshold = { level: 'silent' };
+    const child = loggerTo({ write: (line: string) => lines.push(line) }, threshold)
+      .with({ a: 1 })
+      .with({ b: 2 });
+    child.error('hidden', 'Silent.');
+    threshold.level = 'debug';
+    child.debug('shown', 'At the level.');
+    expect(lines).toEqual([expect.stringContaining('shown')]);
+  });
+
   test('logs an error type by its name property, not its class name', () => {
     class Renamed extends RangeError {}
     const lines: string[] = [];
-    const logger = loggerTo({ write: (line: string) => lines.push(line) }, 'info');
+    const logger = loggerTo({ write: (line: string) => lines.push(line) }, { level: 'info' });
     logger.error('node-failed', 'It failed.', { error: new Renamed('far') });
     const { error } = JSON.parse(lines[0] ?? '') as { readonly error: unknown };
     expect(error).toMatchObject({ type: 'RangeError', message: 'far' });
@@ -46,7 +59,7 @@ describe('logging to stderr', () => {
       .href;
     const script = `const { pinoLogger } = await import(${JSON.stringify(module)});
     process.stderr.on('error', () => undefined);
-    const { logger, flush } = pinoLogger('info');
+    const { logger, flush } = pinoLogger({ level: 'info' });
     for (let at = 0; at < ${lineCount}; at++) logger.info('line', 'x'.repeat(1_000), { at });
     ${end}`;
     const args = ['--input-type=module', '-e', script];

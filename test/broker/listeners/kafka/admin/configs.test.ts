@@ -38,6 +38,20 @@ async function replace(config: Record<string, string | null>, validateOnly = fal
     .responses[0];
 }
 
+describe('broker loggers', () => {
+  const logger = { resourceType: 8, resourceName: '1' };
+
+  it('set the log level through the root logger, and refuse any other change', async () => {
+    expect(await edit(logger, set, 'root', 'TRACE')).toBe('NONE');
+    expect(await edit(logger, set, 'root', 'LOUD')).toBe('INVALID_CONFIG');
+    expect(await edit(logger, set, 'kafka.controller', 'INFO')).toBe('INVALID_CONFIG');
+    expect(await edit(logger, remove, 'root')).toBe('INVALID_REQUEST');
+    expect(await settingsOf(logger)).toMatchObject([
+      { name: 'root', value: 'DEBUG', configSource: 6 },
+    ]);
+  });
+});
+
 describe('topic settings', () => {
   beforeEach(() => replace({}));
 
