@@ -351,14 +351,24 @@ export function reserveShare(
 /**
  * Rejects a client-chosen name that is too long, or that could manipulate a terminal if printed.
  */
-export function checkClientName(label: string, name: string, minBytes: 0 | 1): void {
+export function checkClientName(
+  label: string,
+  name: string,
+  minBytes: 0 | 1,
+  details: Record<string, string> = {},
+): void {
   const bytes = Buffer.byteLength(name);
   if (bytes < minBytes || bytes > limits.maxClientIdBytes) {
     const message = `the ${label} has ${bytes} bytes; expected ${minBytes} to ${limits.maxClientIdBytes}`;
-    throw new HighwaterError('INVALID_REQUEST', message);
+    throw new HighwaterError('INVALID_REQUEST', message, { details });
   }
   const index = name.search(/\p{Cc}/u);
   if (index < 0) return;
   const message = `the ${label} contains the control character ${JSON.stringify(name[index])} at index ${index}`;
-  throw new HighwaterError('INVALID_REQUEST', message);
+  throw new HighwaterError('INVALID_REQUEST', message, { details });
+}
+
+/** Checks the name of a group or queue. The error says so, because Kafka has a code for this case. */
+export function checkGroupName(name: string, label = 'group name'): void {
+  checkClientName(label, name, 1, { resourceType: 'group' });
 }

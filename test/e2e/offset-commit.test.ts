@@ -9,7 +9,7 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { liveHeapBytes } from '../support/live-heap.ts';
 
 describe('offset commits by non-members', () => {
-  it('rejects a commit for a partition that does not exist', async () => {
+  it('rejects a commit for a partition that does not exist, or with a generation', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
@@ -25,7 +25,13 @@ describe('offset commits by non-members', () => {
     const { results } = await channel.unary(groupService.commitOffsets, commit, {
       timeoutMs: 30_000,
     });
+    const stale = await channel.unary(
+      groupService.commitOffsets,
+      { ...commit, generation: 1 },
+      { timeoutMs: 30_000 },
+    );
     await channel.close();
+    expect(stale.results[0]?.failure?.code).toBe('UNKNOWN_MEMBER');
     expect(results.map(({ failure }) => failure?.code)).toEqual([undefined, 'UNKNOWN_PARTITION']);
     const { partitions } = await client.groups.describe('billing');
     expect(partitions.map(({ partition }) => partition)).toEqual([0]);

@@ -33,7 +33,7 @@ import type { TransactionClaim } from '../../coordinator/transaction/participant
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import { type Admission, checkClientName, checkGroupName } from '../admission.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import {
@@ -359,7 +359,7 @@ export class GroupApi {
   }
 
   #authorize(context: RequestContext, operation: Operation, group: string): void {
-    checkClientName('group name', group, 1);
+    checkGroupName(group);
     this.#options.admission.authorize(context, operation, { kind: 'group', name: group });
   }
 

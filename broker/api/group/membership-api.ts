@@ -16,7 +16,7 @@ import type {
 import { maxMembers } from '../../coordinator/group/core/membership.ts';
 import { type Poll, pollEpochs } from '../../coordinator/group/core/polling.ts';
 import type { GroupShard, MemberRef, PollResult } from '../../coordinator/group/group-shard.ts';
-import { checkClientName } from '../admission.ts';
+import { checkClientName, checkGroupName } from '../admission.ts';
 import { type RequestContext, remoteHostOf } from '../request.ts';
 import type { GroupApiOptions } from './group-api.ts';
 import { subscriberOf } from './member-stream.ts';
@@ -142,7 +142,7 @@ export class MembershipApi {
   }
 
   #authorize(context: RequestContext, group: string): void {
-    checkClientName('group name', group, 1);
+    checkGroupName(group);
     this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
   }
 

@@ -69,9 +69,10 @@ export class QueueMembershipApi {
     return assignment;
   }
 
-  async leave(context: RequestContext, worker: QueueWorker): Promise<void> {
+  /** Resolves to whether the worker was a member. */
+  async leave(context: RequestContext, worker: QueueWorker): Promise<boolean> {
     this.authorize(context, worker);
-    await this.#options.coordinator
+    return this.#options.coordinator
       .shardFor(worker.queue)
       .share.leave(worker.queue, worker.memberId);
   }

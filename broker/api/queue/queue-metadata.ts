@@ -16,7 +16,7 @@ import {
 } from '../../cluster/metadata-source.ts';
 import { requireQueue } from '../../queue/queue-progress.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import { type Admission, checkGroupName } from '../admission.ts';
 import { type RequestContext } from '../request.ts';
 
 interface Dependencies {
@@ -33,7 +33,7 @@ export function authorizeQueue(
   operation: Operation,
   name: string,
 ): void {
-  checkClientName('queue name', name, 1);
+  checkGroupName(name, 'queue name');
   admission.authorize(context, operation, { kind: 'group', name });
   requireLoaded(metadata.image);
 }

@@ -44,7 +44,7 @@ import {
 } from '../../coordinator/transaction/transaction-shard.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import { type Admission, checkClientName, checkGroupName } from '../admission.ts';
 import { lookUpTopic } from '../hosted-partitions.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import type { RequestContext } from '../request.ts';
@@ -131,7 +131,7 @@ export class TransactionApi {
     group: string,
   ): Promise<void> {
     const shard = this.#shardFor(context, 'write', request.transactionalId);
-    checkClientName('group name', group, 1);
+    checkGroupName(group);
     this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
     // Creates `__groups` if needed, because a participant that is not in the metadata gets no marker.
     await this.#options.coordinator.find(group);

@@ -207,11 +207,15 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const all: ReadonlyMap<string, MemberRef> = state.classic
       ? state.classicMembers
       : state.members;
-    const found = refs.map((ref) =>
-      ref.memberId === ''
-        ? (findStaticMember(all, ref.instanceId) ?? unknownMember)
-        : identify(all, ref),
-    );
+    const remaining = new Map(all);
+    const found = refs.map((ref) => {
+      const entry =
+        ref.memberId === ''
+          ? (findStaticMember(remaining, ref.instanceId) ?? unknownMember)
+          : identify(remaining, ref);
+      if (!('code' in entry)) remaining.delete(entry.memberId);
+      return entry;
+    });
     const members = found.flatMap((entry) => ('code' in entry ? [] : entry.memberId));
     if (state.classic !== undefined) this.classic.remove(group, members, 'member-left');
     else if (members.length > 0) {

@@ -64,13 +64,15 @@ export class ShareGroups {
   }
 
   /** Succeeds for an unknown member too, so that it can be retried. */
-  async leave(group: string, memberId: string): Promise<void> {
+  async leave(group: string, memberId: string): Promise<boolean> {
     const state = this.#host.open(group);
-    if (state.shareMembers.has(memberId)) {
+    const isMember = state.shareMembers.has(memberId);
+    if (isMember) {
       this.#host.writer.checkWritable();
       this.#remove(state, [memberId], 'member-left');
     }
     await this.#host.committed();
+    return isMember;
   }
 
   async members(group: string): Promise<AssignedShareMember[]> {

@@ -18,9 +18,12 @@ export function registerGroupService(router: MethodRouter, { groups }: BrokerApi
     decode: decodeMemberMessage,
     encode: encodeMemberResponse,
   });
-  router.unary(groupService.commitOffsets, async (context, request) => ({
-    results: await groups.commitOffsets(context, request),
-  }));
+  router.unary(groupService.commitOffsets, async (context, request) => {
+    // The field is unsigned, so a commit from outside the group leaves it at 0.
+    const generation =
+      request.memberId === '' && request.generation === 0 ? -1 : request.generation;
+    return { results: await groups.commitOffsets(context, { ...request, generation }) };
+  });
   router.unary(groupService.fetchOffsets, async (context, request) => {
     const partitions = request.partitions.length === 0 ? undefined : request.partitions;
     const offsets = await groups.fetchOffsets(context, {

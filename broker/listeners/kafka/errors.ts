@@ -163,11 +163,17 @@ const coordinatorCodes: CodeTable = {
   OVERLOADED: 'COORDINATOR_LOAD_IN_PROGRESS',
 };
 
-/** For groups and their offsets. */
-export const groupError = createMapping('COORDINATOR_NOT_AVAILABLE', {
+/** For the heartbeats of KIP-848 and share groups, whose clients do not expect INVALID_GROUP_ID. */
+export const heartbeatError = createMapping('COORDINATOR_NOT_AVAILABLE', {
   ...coordinatorCodes,
   PERMISSION_DENIED: 'GROUP_AUTHORIZATION_FAILED',
 });
+
+/** For all other requests about groups and their offsets. */
+export const groupError: ErrorMapping = (error) =>
+  error.code === 'INVALID_REQUEST' && resourceTypeOf(error) === 'group'
+    ? kafkaError('INVALID_GROUP_ID', error.message)
+    : heartbeatError(error);
 
 /** Like `groupError`, for one item of a request. Undefined means success. */
 export function groupErrorCode(code: ErrorCode | undefined): number {
@@ -185,6 +191,13 @@ export const transactionError = createMapping('COORDINATOR_NOT_AVAILABLE', {
   INVALID_REGULAR_EXPRESSION: 'INVALID_REGULAR_EXPRESSION',
   PERMISSION_DENIED: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED',
 });
+
+/** Tells a client that knows the code to abort after a write outside its transaction (KIP-890). */
+export function asAbortable(error: KafkaError): KafkaError {
+  return error.errorCode === kafkaErrors.INVALID_TXN_STATE
+    ? kafkaError('TRANSACTION_ABORTABLE', error.errorMessage)
+    : error;
+}
 
 /** For the administration of topics and partitions. */
 export const topicError = createMapping('REQUEST_TIMED_OUT', {

@@ -125,15 +125,20 @@ function toListing(summary: GroupSummary) {
 
 /** Unlike Kafka, this describes every type of group, so that tools from before KIP-848 show them. */
 function toClassicGroup(roster: GroupRoster): ClassicGroup {
+  // During a classic rebalance, the protocol that selects each member's metadata may change.
+  const hasProtocol =
+    roster.type === 'classic' ? roster.state === 'stable' : roster.state !== 'empty';
   return {
     groupId: roster.group,
     groupState: classicState(roster),
     protocolType: roster.protocolType,
-    protocolData: roster.state === 'empty' ? '' : roster.assignor,
+    protocolData: hasProtocol ? roster.assignor : '',
     members: roster.members.map((member) => ({
       ...identityOf(member),
       groupInstanceId: member.instanceId || null,
-      memberMetadata: member.opaque?.metadata ?? encodeSubscription(member.subscription.topics),
+      ...(hasProtocol && {
+        memberMetadata: member.opaque?.metadata ?? encodeSubscription(member.subscription.topics),
+      }),
       memberAssignment: member.opaque?.assignment ?? encodeAssignment(member.owned),
     })),
   };

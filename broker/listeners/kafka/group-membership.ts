@@ -11,7 +11,7 @@ import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { MembershipApi } from '../../api/group/membership-api.ts';
 import { type ClassicSender, protocolMetadata } from '../../coordinator/group/core/classic.ts';
-import { groupError, groupErrorCode } from './errors.ts';
+import { groupError, groupErrorCode, heartbeatError, kafkaError } from './errors.ts';
 import { toTopicPartitions } from './group-offsets.ts';
 import { toTopicRef } from './partitions.ts';
 import type { KafkaContext, KafkaRouter } from './router.ts';
@@ -79,7 +79,7 @@ export function registerGroupMembership(router: KafkaRouter, { membership }: Bro
   });
   router.register(consumerGroupHeartbeatApi, {
     handle: (context, request) => consumerHeartbeat(membership, context, request),
-    fail: groupError,
+    fail: heartbeatError,
   });
 }
 
@@ -131,6 +131,8 @@ async function consumerHeartbeat(
   context: KafkaContext,
   request: RequestOf<typeof consumerGroupHeartbeatApi>,
 ): Promise<ResponseOf<typeof consumerGroupHeartbeatApi>> {
+  if (request.instanceId === '')
+    return kafkaError('INVALID_REQUEST', 'the instance ID is empty; set a name or leave it unset');
   const { memberId, epoch, intervalMs, assigned } = await membership.poll(
     context,
     request.groupId,

@@ -7,7 +7,7 @@ import {
   offsetFetchApi,
 } from '../../../proto/kafka/messages/groups.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
-import type { HighwaterError } from '../../../proto/model/errors.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Failure } from '../../../proto/model/failure.ts';
 import { partitionNumber, type TopicRef } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
@@ -163,6 +163,17 @@ function queriesOf(
   return version < firstBatchedFetchVersion ? [request] : request.groups;
 }
 
+/**
+ * Reports a member epoch that the group has not reached as stale. The group may have been deleted
+ * and recreated, and NOT_COORDINATOR would then send the client back to this broker for ever.
+ */
+function rejectUnknownEpoch(error: unknown): never {
+  const { code, message, details } = HighwaterError.from(error);
+  throw code === 'NOT_COORDINATOR' && 'generation' in details
+    ? new HighwaterError('STALE_MEMBER_EPOCH', message)
+    : error;
+}
+
 async function fetchGroup(
   groups: GroupApi,
   context: KafkaContext,
@@ -177,14 +188,16 @@ async function fetchGroup(
     const isUnknownName = failure?.code === 'UNKNOWN_TOPIC' && ref.topicId === noTopicId;
     return { ...topic, ref, failure: isUnknownName ? undefined : failure };
   });
-  const offsets = await groups.fetchOffsets(context, {
-    group: groupId,
-    partitions: requested?.flatMap(({ ref, failure, partitionIndexes }) =>
-      failure ? [] : toTopicPartitions(ref, partitionIndexes),
-    ),
-    generation: memberEpoch,
-    requireStable,
-  });
+  const offsets = await groups
+    .fetchOffsets(context, {
+      group: groupId,
+      partitions: requested?.flatMap(({ ref, failure, partitionIndexes }) =>
+        failure ? [] : toTopicPartitions(ref, partitionIndexes),
+      ),
+      generation: memberEpoch,
+      requireStable,
+    })
+    .catch(rejectUnknownEpoch);
   const byTopic = new Map<string, Map<number, GroupOffset>>();
   const isById = requested === undefined || requested[0]?.name === '';
   // Offsets of deleted topics have no name.

@@ -8,13 +8,21 @@ import {
   zeroUuid,
 } from '../../../proto/kafka/schema.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type {
   PartitionWrite,
   ProduceResponse,
   WriteResult,
 } from '../../api/produce/produce-request.ts';
-import { clusterError, type KafkaError, kafkaError, produceError } from './errors.ts';
+import {
+  asAbortable,
+  clusterError,
+  type ErrorMapping,
+  type KafkaError,
+  kafkaError,
+  produceError,
+} from './errors.ts';
 import {
   LeaderHints,
   lookupError,
@@ -52,6 +60,16 @@ const firstTv2Version = 12;
  * kafkajs must not be made to retry needlessly, because it then partitions its records anew.
  */
 const firstOverlappingVersion = 8;
+/** The first version whose clients know TRANSACTION_ABORTABLE. */
+const firstAbortableVersion = 11;
+
+/** How a response reports the partitions that failed. */
+interface FailureFormat {
+  readonly hints: LeaderHints;
+  readonly mapError: ErrorMapping;
+}
+
+const abortableError: ErrorMapping = (error) => asAbortable(produceError(error));
 
 export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
   router.register(produceApi, {
@@ -62,6 +80,11 @@ export function registerProduce(router: KafkaRouter, api: BrokerApi): void {
   router.register(initProducerIdApi, {
     async handle(context, request) {
       const { transactionalId, transactionTimeoutMs: timeoutMs } = request;
+      if ((request.producerId === -1) !== (request.producerEpoch === -1))
+        throw new HighwaterError(
+          'INVALID_REQUEST',
+          `invalid producer ID ${request.producerId} with epoch ${request.producerEpoch}; expected both or neither to be -1`,
+        );
       if (transactionalId !== null) {
         const current = request.producerId === -1 ? undefined : toProducerIdentity(request);
         return api.transactions.init(context, transactionalId, {
@@ -135,7 +158,9 @@ function produce(
     Math.min(api.admission.quotas.produce.delayMs(context.principal), maxThrottleTimeMs),
   );
   const hints = new LeaderHints(api.routing, context.listener);
-  return respond(pending, outline, hints, throttleTimeMs);
+  const canAbort = transactionalId !== undefined && context.version >= firstAbortableVersion;
+  const mapError = canAbort ? abortableError : produceError;
+  return respond(pending, outline, { hints, mapError }, throttleTimeMs);
 }
 
 /** The part of the request frame from its first batch to its last. */
@@ -162,7 +187,7 @@ async function closeOnFailure(
 async function respond(
   pending: Promise<ProduceResponse>,
   outline: readonly TopicOutline[],
-  hints: LeaderHints,
+  format: FailureFormat,
   throttleTimeMs: number,
 ): Promise<Response> {
   const nextResult = resultReader((await pending).partitions);
@@ -170,16 +195,16 @@ async function respond(
     name,
     topicId,
     partitionResponses: Array.from({ length: partitionCount }, () =>
-      partitionResponse(nextResult(), topicId !== zeroUuid, hints),
+      partitionResponse(nextResult(), topicId !== zeroUuid, format),
     ),
   }));
-  return { responses, throttleTimeMs, nodeEndpoints: hints.endpoints() };
+  return { responses, throttleTimeMs, nodeEndpoints: format.hints.endpoints() };
 }
 
 function partitionResponse(
   result: WriteResult,
   isById: boolean,
-  hints: LeaderHints,
+  { hints, mapError }: FailureFormat,
 ): PartitionResponse {
   const index = result.partition;
   if (result.failure === undefined) {
@@ -191,7 +216,7 @@ function partitionResponse(
       logStartOffset,
     };
   }
-  const error = lookupError(produceError, result.failure, isById);
+  const error = lookupError(mapError, result.failure, isById);
   return {
     index,
     ...error,

@@ -17,7 +17,14 @@ import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { CommitResult, GroupOffset } from '../../api/group/group-api.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
-import { groupError, type KafkaError, kafkaError, topicError, transactionError } from './errors.ts';
+import {
+  asAbortable,
+  groupError,
+  type KafkaError,
+  kafkaError,
+  topicError,
+  transactionError,
+} from './errors.ts';
 import { commitTopics, withErrorCodes } from './group-offsets.ts';
 import { toPartitionRef, toTopicRef } from './partitions.ts';
 import type { KafkaContext, KafkaRouter } from './router.ts';
@@ -31,6 +38,8 @@ interface WireProducer {
 const firstTv2Version = 5;
 /** The first version of EndTxn and of both additions whose clients know PRODUCER_FENCED. */
 const firstFencedVersion = 2;
+/** The first version of TxnOffsetCommit whose clients know TRANSACTION_ABORTABLE. */
+const firstAbortableVersion = 4;
 
 export function registerTransactions(
   router: KafkaRouter,
@@ -72,9 +81,10 @@ export function registerTransactions(
       commitTopics(request.topics, (offsets) =>
         commitInTransaction(groups, context, request, offsets),
       ),
-    fail(error, { topics }) {
+    fail(error, { topics }, { version }) {
       // Clients do not expect CONCURRENT_TRANSACTIONS from a group's coordinator.
-      const { errorCode } = error.retriable ? groupError(error) : producerError(error, false);
+      const mapped = error.retriable ? groupError(error) : producerError(error, false);
+      const { errorCode } = version >= firstAbortableVersion ? asAbortable(mapped) : mapped;
       return withErrorCodes(topics, () => errorCode);
     },
   });
@@ -93,13 +103,10 @@ export function registerTransactions(
 }
 
 export function toProducerIdentity(request: WireProducer): ProducerIdentity {
-  if (
-    !Number.isSafeInteger(request.producerId) ||
-    request.producerId < 0 ||
-    request.producerEpoch < 0
-  )
+  const isValidId = Number.isSafeInteger(request.producerId) && request.producerId >= 0;
+  if (!isValidId || request.producerEpoch < 0)
     throw new HighwaterError(
-      'INVALID_REQUEST',
+      isValidId ? 'PRODUCER_FENCED' : 'UNKNOWN_TRANSACTIONAL_ID',
       `invalid producer ID ${request.producerId} or epoch ${request.producerEpoch}; expected those from InitProducerId`,
     );
   return {

@@ -23,6 +23,28 @@ export interface Difference {
   readonly endsSequence?: true;
 }
 
+/** Each part that is present lists the values that it allows. Of `tags`, the step needs one. */
+type Pattern = Partial<Record<'step' | 'tags' | 'kafka' | 'highwater', readonly unknown[]>> & {
+  readonly field?: RegExp;
+};
+
+/** Matches a mismatch that fits any of the patterns. */
+function anyOf(...patterns: Pattern[]): (mismatch: Mismatch) => boolean {
+  return (mismatch) =>
+    patterns.some(
+      ({ step, field, tags, kafka, highwater }) =>
+        step?.includes(mismatch.step) !== false &&
+        field?.test(mismatch.field) !== false &&
+        (tags === undefined || mismatch.tags.some((tag) => tags.includes(tag))) &&
+        kafka?.includes(mismatch.kafka) !== false &&
+        highwater?.includes(mismatch.highwater) !== false,
+    );
+}
+
+const commits = ['OffsetCommit', 'TxnOffsetCommit'];
+const notAdded = ['TRANSACTION_ABORTABLE', 'INVALID_TXN_STATE'];
+const fenced = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH'];
+
 const cluster: Difference[] = [
   {
     kafka: 'Has JMX and client telemetry.',
@@ -68,6 +90,98 @@ const groups: Difference[] = [
     highwater: 'It waits about 500 ms.',
     reason: 'Consumers start sooner.',
   },
+  {
+    kafka:
+      'A member whose group no longer exists gets `GROUP_ID_NOT_FOUND`, or `ILLEGAL_GENERATION` for some commits.',
+    highwater: 'It gets `UNKNOWN_MEMBER_ID`.',
+    reason: 'Clients then rejoin. Most treat `GROUP_ID_NOT_FOUND` as fatal.',
+    matches: anyOf(
+      {
+        step: commits,
+        tags: ['no group'],
+        kafka: ['GROUP_ID_NOT_FOUND', 'ILLEGAL_GENERATION'],
+        highwater: ['UNKNOWN_MEMBER_ID'],
+      },
+      {
+        step: ['ConsumerGroupHeartbeat', 'ShareGroupHeartbeat'],
+        tags: ['no group', 'blank group', 'offsets only', 'classic group'],
+        kafka: ['GROUP_ID_NOT_FOUND'],
+        highwater: ['UNKNOWN_MEMBER_ID'],
+      },
+    ),
+  },
+  {
+    kafka:
+      'A client that gets `MEMBER_ID_REQUIRED` is a pending member: its settings have been checked, and rebalances wait for it.',
+    highwater: 'It only has an ID. Its settings are checked when it joins with that.',
+    reason: 'A client that never returns does not hold up the group.',
+    matches: anyOf({
+      step: ['JoinGroup'],
+      tags: ['first join'],
+      kafka: ['INVALID_SESSION_TIMEOUT', 'INCONSISTENT_GROUP_PROTOCOL'],
+      highwater: ['MEMBER_ID_REQUIRED'],
+    }),
+  },
+  {
+    kafka:
+      'A static classic consumer that restarts with different topics keeps its old assignment.',
+    highwater: 'It causes a rebalance.',
+    reason: 'Nobody would read its new topics.',
+  },
+  {
+    kafka: 'The session timeout of a classic member is at least 6 s, by default.',
+    highwater: 'It is at least 1 s.',
+    reason: 'Failures can be detected sooner.',
+  },
+  {
+    kafka: "A KIP-848 member's epoch follows the group's.",
+    highwater:
+      "It advances when the member's partitions change. The same assignor may also choose other partitions.",
+    reason: 'These members share their groups with native ones.',
+  },
+  {
+    kafka: "Records a member's rack.",
+    highwater: 'Does not.',
+    reason: 'No assignor uses it.',
+  },
+  {
+    kafka: 'DescribeGroups describes only classic groups.',
+    highwater: 'It describes KIP-848 and native groups too.',
+    reason: 'Older tools can show them.',
+  },
+  {
+    kafka: 'A group ID can be any string. An empty one can have offsets.',
+    highwater: 'It has 1 to 255 bytes and no control characters, or else gets `INVALID_GROUP_ID`.',
+    reason: 'Names appear in logs, metrics and terminals.',
+    matches: anyOf({ tags: ['empty group ID'], highwater: ['INVALID_GROUP_ID'] }),
+  },
+  {
+    kafka: 'A pending member can leave, which causes a rebalance.',
+    highwater: 'It gets `UNKNOWN_MEMBER_ID`.',
+    reason: 'It never had partitions.',
+    matches: anyOf({ tags: ['never joined'], kafka: ['NONE'], highwater: ['UNKNOWN_MEMBER_ID'] }),
+    endsSequence: true,
+  },
+  {
+    kafka: 'DescribeGroups shows no assignments once a rebalance has been interrupted.',
+    highwater: 'It shows those of the last complete rebalance.',
+    reason: 'Cooperative members still consume them.',
+    matches: (mismatch) =>
+      mismatch.view.get('0.groupState') !== 'Stable' &&
+      anyOf({ step: ['DescribeGroups'], field: /memberAssignment$/, kafka: [''] })(mismatch),
+  },
+  {
+    kafka: 'A KIP-848 group is `Reconciling` while a static member restarts.',
+    highwater: 'It stays `Stable`.',
+    reason: 'No partition is moving.',
+    matches: anyOf({ tags: ['member away'], kafka: ['Reconciling'], highwater: ['Stable'] }),
+  },
+  {
+    kafka:
+      'SyncGroup must name the protocol from version 5 on, and a KIP-848 member must use OffsetCommit version 9 or later.',
+    highwater: 'Neither is required.',
+    reason: 'The generation or epoch already fences these requests.',
+  },
 ];
 
 const offsets: Difference[] = [
@@ -81,15 +195,288 @@ const offsets: Difference[] = [
       'A group with no offsets that never had a member exists until the next periodic cleanup.',
     highwater: 'It does not exist.',
     reason: 'There is nothing to store.',
-    matches: ({ tags, highwater }) =>
-      tags.includes('blank group') &&
-      (highwater === 'GROUP_ID_NOT_FOUND' || highwater === undefined),
+    matches: anyOf({
+      step: ['OffsetDelete', 'DeleteGroups', 'DescribeGroups', 'ListGroups'],
+      tags: ['blank group'],
+      highwater: ['GROUP_ID_NOT_FOUND', 'Dead', undefined],
+    }),
+  },
+  {
+    kafka: 'Stores a negative offset.',
+    highwater: 'Deletes the committed offset, or does nothing if in a transaction.',
+    reason: 'Clients read a negative offset as none.',
+    matches: anyOf({ step: ['OffsetFetch'], tags: ['negative offset'], highwater: [-1, ''] }),
+  },
+  {
+    kafka: 'Returns any committed leader epoch unchanged.',
+    highwater: 'Returns -1 for one below 1.',
+    reason: 'Leader epochs start at 1.',
+    matches: anyOf({ field: /committedLeaderEpoch$/, kafka: [0, -5], highwater: [-1] }),
+  },
+  {
+    kafka:
+      'A fetch of all stable offsets leaves out a partition whose first offset is in an open transaction.',
+    highwater: 'It reports `UNSTABLE_OFFSET_COMMIT` for it.',
+    reason: 'The caller would take the partition to have no offset.',
+    matches: anyOf({
+      tags: ['all offsets'],
+      kafka: [undefined],
+      highwater: ['UNSTABLE_OFFSET_COMMIT'],
+    }),
+  },
+  {
+    kafka: 'Deletes a group whose offsets are in an open transaction.',
+    highwater: 'Responds with `NON_EMPTY_GROUP` until the transaction ends.',
+    reason: 'The group is still in use.',
+    matches: anyOf({ tags: ['pending offsets'], kafka: ['NONE'], highwater: ['NON_EMPTY_GROUP'] }),
+    endsSequence: true,
+  },
+  {
+    kafka: 'OffsetFetch checks the member ID and epoch, if the group uses KIP-848.',
+    highwater:
+      'It only refuses an epoch that the group has not reached, with `STALE_MEMBER_EPOCH`.',
+    reason:
+      'Anyone may read the offsets without naming a member. A higher epoch shows that the coordinator may be out of date.',
+    matches: anyOf({
+      tags: ['names a member'],
+      kafka: ['NONE', 'UNKNOWN_MEMBER_ID'],
+      highwater: ['NONE', 'STALE_MEMBER_EPOCH'],
+    }),
+  },
+  {
+    kafka: 'A commit by a replaced static KIP-848 member gets `UNKNOWN_MEMBER_ID`.',
+    highwater: 'It gets `FENCED_INSTANCE_ID`, as its heartbeat does.',
+    reason: 'Every request identifies its sender by one rule.',
+    matches: anyOf({
+      step: commits,
+      tags: ['consumer group'],
+      kafka: ['UNKNOWN_MEMBER_ID'],
+      highwater: ['FENCED_INSTANCE_ID'],
+    }),
+  },
+  {
+    kafka:
+      'Offsets of topics that a live group no longer subscribes to expire. OffsetCommit before version 5 can set a retention time.',
+    highwater: 'A group with members keeps its offsets, and only `offsets-retention-ms` applies.',
+    reason: 'A lost offset makes a consumer skip or repeat records.',
+  },
+  {
+    kafka: 'A commit with too much metadata for a missing partition reports the partition.',
+    highwater: 'It reports `OFFSET_METADATA_TOO_LARGE`.',
+    reason: 'Limits are checked before anything is looked up.',
+    matches: anyOf({
+      step: commits,
+      kafka: ['UNKNOWN_TOPIC_OR_PARTITION'],
+      highwater: ['OFFSET_METADATA_TOO_LARGE'],
+    }),
   },
 ];
 
-const transactions: Difference[] = [];
+const transactions: Difference[] = [
+  {
+    kafka:
+      'A producer whose transactional ID now has another producer ID gets `INVALID_PRODUCER_ID_MAPPING`.',
+    highwater: 'It is fenced.',
+    reason: 'Another instance has taken over, so it must not try to recover.',
+    matches: anyOf({
+      tags: ['other producer'],
+      kafka: ['INVALID_PRODUCER_ID_MAPPING'],
+      highwater: fenced,
+    }),
+  },
+  {
+    kafka:
+      'With transaction version 2, committing an aborted transaction gets `INVALID_TXN_STATE`.',
+    highwater: 'It gets `PRODUCER_FENCED`.',
+    reason:
+      'A timeout can cause this, and Kafka Streams recovers only from the latter (KAFKA-20785).',
+    matches: (mismatch) =>
+      mismatch.tags.includes('CompleteAbort') &&
+      anyOf({
+        step: ['EndTxn'],
+        tags: ['previous'],
+        kafka: ['INVALID_TXN_STATE'],
+        highwater: fenced,
+      })(mismatch),
+  },
+  {
+    kafka:
+      'InitProducerId aborts an open transaction, makes the client retry, and bumps the epoch again. The state is then `Empty`.',
+    highwater:
+      'One request and one bump do both. The state is `CompleteAbort`, so a further abort succeeds as a retry.',
+    reason: 'A restarted producer does not have to back off.',
+    matches: anyOf(
+      {
+        step: ['DescribeTransactions'],
+        tags: ['aborted by init'],
+        kafka: ['Empty'],
+        highwater: ['CompleteAbort'],
+      },
+      {
+        step: ['EndTxn'],
+        tags: ['abort after init'],
+        kafka: ['INVALID_TXN_STATE', 'PRODUCER_FENCED'],
+        highwater: ['NONE'],
+      },
+    ),
+  },
+  {
+    kafka: 'InitProducerId with a wrong epoch aborts the open transaction.',
+    highwater: 'It leaves the transaction alone.',
+    reason: 'A fenced producer must not disturb its successor.',
+    matches: anyOf({
+      step: ['is open'],
+      tags: ['previous', 'older', 'future epoch'],
+      kafka: [false],
+    }),
+    endsSequence: true,
+  },
+  {
+    kafka: 'InitProducerId accepts the previous epoch even after the new one has been used.',
+    highwater: 'It then refuses it.',
+    reason: 'That cannot be a retry, and two producers would share an epoch.',
+    matches: (mismatch) =>
+      mismatch.tags.includes('epoch used') &&
+      anyOf({ step: ['InitProducerId'], tags: ['previous'], kafka: ['NONE'], highwater: fenced })(
+        mismatch,
+      ),
+  },
+  {
+    kafka: 'DescribeTransactions lists a `__consumer_offsets` partition for committed offsets.',
+    highwater: 'It lists only partitions with records.',
+    reason: 'The group itself takes part in the transaction.',
+    matches: anyOf({
+      step: ['DescribeTransactions'],
+      field: /__consumer_offsets$/,
+      highwater: [undefined],
+    }),
+  },
+  {
+    kafka:
+      'A write outside the transaction gets `TRANSACTION_ABORTABLE` or `INVALID_TXN_STATE`, depending on the versions of concurrent requests.',
+    highwater: "Only the request's own version decides.",
+    reason: 'Older clients do not know the former.',
+    matches: anyOf({ step: ['Produce', 'TxnOffsetCommit'], kafka: notAdded, highwater: notAdded }),
+  },
+  {
+    kafka:
+      "A refused write with too high an epoch makes the producer's next write fail as out of order.",
+    highwater: 'It has no effect.',
+    reason: 'A refused request should change nothing.',
+  },
+  {
+    kafka: 'Repeating InitProducerId with the previous epoch resets the state to `Empty`.',
+    highwater: "It keeps the last transaction's outcome.",
+    reason: 'A retry should change nothing.',
+    matches: anyOf({
+      step: ['state after retry'],
+      kafka: ['Empty'],
+      highwater: ['CompleteAbort', 'CompleteCommit'],
+    }),
+    endsSequence: true,
+  },
+];
 
-const shareGroups: Difference[] = [];
+const shareGroups: Difference[] = [
+  {
+    kafka: '`share.isolation.level` defaults to `read_uncommitted`.',
+    highwater: 'Share groups always read committed records.',
+    reason: 'A job from an aborted transaction must not run.',
+  },
+  {
+    kafka: "A group's configs exist apart from the group.",
+    highwater: "Setting a share group's configs creates the queue, and deleting it removes them.",
+    reason: "A queue's settings are part of the queue.",
+  },
+  {
+    kafka: 'Divides the partitions among the members.',
+    highwater:
+      'Every member gets all partitions of a topic with up to 32, and otherwise at least 32. A partition goes to at least three members, if there are that many.',
+    reason: 'Any idle member can take the next record.',
+  },
+  {
+    kafka: 'Group and member epochs advance.',
+    highwater: 'They are always 1.',
+    reason: 'Assignments are not exclusive, so there is nothing to fence.',
+  },
+  {
+    kafka: 'A fetch waits for `fetch.min.bytes`.',
+    highwater: 'It returns as soon as any record is ready.',
+    reason: 'Jobs start without delay.',
+  },
+  {
+    kafka: 'Delivers records in smaller batches as they near their delivery limit.',
+    highwater: 'A member holds at most one record that has been abandoned twice.',
+    reason: 'A record that crashes its worker does not use up the attempts of others.',
+  },
+  {
+    kafka:
+      'Acknowledging records below the start offset succeeds, and beyond the last acquired one gets `INVALID_REQUEST`.',
+    highwater: 'Both get `INVALID_RECORD_STATE`, like any record that the member does not hold.',
+    reason: 'A member whose lock timed out learns that another has processed its record.',
+    matches: anyOf(
+      {
+        step: ['ShareAcknowledge'],
+        tags: ['beyond acquired'],
+        kafka: ['INVALID_REQUEST'],
+        highwater: ['INVALID_RECORD_STATE'],
+      },
+      {
+        step: ['ShareAcknowledge'],
+        tags: ['all finished'],
+        kafka: ['NONE'],
+        highwater: ['INVALID_RECORD_STATE'],
+      },
+    ),
+  },
+  {
+    kafka: 'Applies the rest of an acknowledgement that begins below the start offset.',
+    highwater: 'Applies none of it.',
+    reason: "A partition's acknowledgements have one error code, so they succeed or fail together.",
+    matches: anyOf({
+      step: ['ShareAcknowledge'],
+      tags: ['first finished'],
+      kafka: ['NONE'],
+      highwater: ['INVALID_RECORD_STATE'],
+    }),
+    endsSequence: true,
+  },
+  {
+    kafka: 'A group ID has one type, and requests for another get `GROUP_ID_NOT_FOUND`.',
+    highwater:
+      'A queue and a consumer group can share a name, but not have members at once: a join gets `INCONSISTENT_GROUP_PROTOCOL`, and a commit `UNKNOWN_MEMBER_ID`. While the queue has no members, tools list and delete the consumer group.',
+    reason: 'Queues are stored apart from consumer groups.',
+    matches: anyOf({
+      step: commits,
+      tags: ['share group'],
+      kafka: ['GROUP_ID_NOT_FOUND'],
+      highwater: ['UNKNOWN_MEMBER_ID'],
+    }),
+  },
+  {
+    kafka: 'Has a `__share_group_state` topic, and APIs for it.',
+    highwater: 'Has neither.',
+    reason: "Only Kafka's brokers use them.",
+  },
+  {
+    kafka: "Deleting a topic's offsets again gets `UNKNOWN_TOPIC_OR_PARTITION`.",
+    highwater: 'It succeeds.',
+    reason: 'A retry after a lost response should not fail.',
+    matches: anyOf({
+      step: ['DeleteShareGroupOffsets'],
+      tags: ['topic exists'],
+      kafka: ['UNKNOWN_TOPIC_OR_PARTITION'],
+      highwater: ['NONE'],
+    }),
+  },
+  {
+    kafka: 'Setting the offset of a negative partition gets `UNKNOWN_SERVER_ERROR`.',
+    highwater: 'That partition gets `UNKNOWN_TOPIC_OR_PARTITION`.',
+    reason: "The mistake is the client's.",
+    matches: anyOf({ step: ['AlterShareGroupOffsets'], kafka: ['UNKNOWN_SERVER_ERROR'] }),
+    endsSequence: true,
+  },
+];
 
 export const differencesByArea = {
   'Cluster and tools': cluster,

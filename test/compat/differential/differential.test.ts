@@ -7,10 +7,20 @@ import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { startKafka } from '../apache-kafka.ts';
 import { Java, skipWithout } from '../toolchains.ts';
 import { type Addresses, Comparison } from './comparison.ts';
+import { classicGroups } from './families/classic-groups.ts';
+import { consumerGroups } from './families/consumer-groups.ts';
 import { offsets } from './families/offsets.ts';
+import { shareGroups } from './families/share-groups.ts';
+import { transactionFamilies } from './families/transactions.ts';
 import type { Family } from './sequence.ts';
 
-const allFamilies: readonly Family[] = [offsets];
+const allFamilies: readonly Family[] = [
+  offsets,
+  classicGroups,
+  consumerGroups,
+  ...transactionFamilies,
+  shareGroups,
+];
 
 const {
   DIFF_KAFKA: runningKafka,
@@ -20,6 +30,7 @@ const {
 } = process.env;
 const families = allFamilies.filter(({ name }) => onlyFamilies?.split(',').includes(name) ?? true);
 const concurrency = 16;
+const maxReports = 10;
 /** A family must reach all of its goals within this many seeds. */
 const seedsForGoals = 50;
 
@@ -68,7 +79,8 @@ async function runFamily(addresses: Addresses, family: Family, seeds: number[]):
   const problems = new Set<string>();
   for (const result of results) {
     const { failure, transcript } = result;
-    if (failure === undefined || problems.has(failure.summary)) continue;
+    if (failure === undefined || problems.has(failure.summary) || problems.size === maxReports)
+      continue;
     problems.add(failure.summary);
     const rerun = `DIFF_FAMILY=${family.name} DIFF_SEED=${runs.get(result)} npm run test:compat -- differential`;
     const steps = transcript.map((line, index) => `  ${index + 1}. ${line}`);

@@ -27,6 +27,18 @@ export const groupMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'group/accept-evicted-transaction',
+    rule: 'B6.7',
+    breaks: 'An evicted member commits offsets in a transaction by leaving out its member ID.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/offsets.ts',
+        find: "commit.generation < 0 && commit.memberId === ''",
+        replace: "commit.memberId === ''",
+      },
+    ],
+  },
+  {
     name: 'group/assign-before-release',
     rule: '6.11',
     breaks: 'A partition is assigned before its previous owner has released it.',

@@ -93,7 +93,7 @@ export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided
   };
   const head = classicHead(group);
   const records: GroupRecord[] = [];
-  const phase = needsRebalance(head, previous, join) ? 'joining' : head.phase;
+  const phase = needsRebalance(head, previous, join, others) ? 'joining' : head.phase;
   const leader = head.leader === previous?.memberId ? join.memberId : head.leader;
   if (phase !== head.phase || leader !== head.leader || protocolType !== head.protocolType)
     records.push(headRecord(group, { phase, leader, protocolType }));
@@ -125,7 +125,6 @@ export function decideSync(group: GroupState, sync: ClassicSync): Decided | Reje
   const rejection = checkClassicSender(group, sync);
   if (rejection !== undefined) return rejection;
   const { phase, leader, protocolType, protocol } = classicHead(group);
-  if (phase === 'joining') return rebalanceInProgress;
   if (
     (sync.protocolType ?? protocolType) !== protocolType ||
     (sync.protocol ?? protocol) !== protocol
@@ -134,6 +133,7 @@ export function decideSync(group: GroupState, sync: ClassicSync): Decided | Reje
       'INCONSISTENT_GROUP_PROTOCOL',
       `the group uses protocol "${protocol}" of type "${protocolType}"`,
     );
+  if (phase === 'joining') return rebalanceInProgress;
   if (phase === 'stable' || sync.memberId !== leader) return decided([]);
   const bytes = totalLength([...sync.assignments.values()]);
   if (bytes > maxAssignmentBytes)
@@ -256,15 +256,19 @@ function needsRebalance(
   head: ClassicHead,
   previous: ClassicMember | undefined,
   join: ClassicJoin,
+  others: readonly ClassicMember[],
 ): boolean {
   if (previous === undefined || join.protocolType !== head.protocolType) return true;
   // A leader rejoins to ask for a rebalance, for example when a topic has gained partitions.
   if (!join.isNew)
     return (
-      !isUnchanged(previous, join) || (head.phase === 'stable' && head.leader === join.memberId)
+      !hasSameProtocols(previous, join) ||
+      (head.phase === 'stable' && head.leader === join.memberId)
     );
   // A static member has restarted. An assignment in progress would be for its old member ID.
-  if (head.phase !== 'stable' || protocolMetadata(join, head.protocol) === undefined) return true;
+  if (head.phase !== 'stable') return true;
+  // Otherwise a rolling restart of static members would never switch to their new assignor.
+  if (electProtocol([...others, join], head.protocol) !== head.protocol) return true;
   // Its metadata always differs after a restart, so only the topics are compared.
   return (
     head.protocolType === consumerProtocolType &&
@@ -277,6 +281,12 @@ function isUnchanged(previous: ClassicMember, join: ClassicJoin): boolean {
     previous.memberId === join.memberId &&
     previous.sessionTimeoutMs === join.sessionTimeoutMs &&
     previous.rebalanceTimeoutMs === join.rebalanceTimeoutMs &&
+    hasSameProtocols(previous, join)
+  );
+}
+
+function hasSameProtocols(previous: ClassicMember, join: ClassicJoin): boolean {
+  return (
     previous.protocols.length === join.protocols.length &&
     previous.protocols.every(
       ({ name, metadata }, index) =>
@@ -343,13 +353,17 @@ function sharedProtocols(members: readonly Pick<ClassicMember, 'protocols'>[]): 
   );
 }
 
-/** Each member votes for its favourite among the protocols that all support. */
-function electProtocol(members: readonly ClassicMember[]): string {
+/** Each member votes for its favourite among the protocols that all support. `current` wins a tie. */
+function electProtocol(
+  members: readonly Pick<ClassicMember, 'protocols'>[],
+  current?: string,
+): string {
   const shared = sharedProtocols(members);
   const votes = members.map(
     ({ protocols }) => protocols.find(({ name }) => shared.includes(name))?.name,
   );
-  const count = (name: string): number => votes.filter((vote) => vote === name).length;
+  const count = (name: string): number =>
+    votes.filter((vote) => vote === name).length + (name === current ? 0.5 : 0);
   return shared.sort((a, b) => count(b) - count(a))[0] ?? '';
 }
 

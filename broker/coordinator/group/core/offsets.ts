@@ -21,7 +21,10 @@ export interface Commit {
   readonly memberId: string;
   /** The static member ID, if a Kafka client sent one. */
   readonly instanceId?: string | undefined;
-  /** The group's generation as the member knows it. For a KIP-848 member, its member epoch. */
+  /**
+   * The group's generation as the member knows it, or a KIP-848 member's epoch. Negative for a
+   * commit from outside the group.
+   */
   readonly generation: number;
   /** The producer of the transaction that the offsets belong to. Its epoch fences them too. */
   readonly transaction?: ProducerIdentity | undefined;
@@ -70,7 +73,7 @@ export function decideCommit(group: GroupState, commit: Commit): CommitDecision 
   };
 }
 
-/** Deletes committed offsets, except in topics that the group's members subscribe to. */
+/** Deletes committed and pending offsets, except in topics that the group's members subscribe to. */
 export function decideOffsetDeletion(
   group: GroupState,
   partitions: readonly PartitionKey[],
@@ -79,17 +82,13 @@ export function decideOffsetDeletion(
   const errors = partitions.map((key) =>
     subscribed.has(parsePartitionKey(key).topicId) ? 'GROUP_SUBSCRIBED_TO_TOPIC' : undefined,
   );
-  const deleted = new Set(
-    partitions.filter((key, index) => errors[index] === undefined && group.offsets.has(key)),
-  );
-  return {
-    errors,
-    records: Array.from(deleted, (partition) => ({
-      kind: 'offset-removed',
-      group: group.group,
-      partition,
-    })),
-  };
+  const records: GroupRecord[] = [];
+  for (const partition of new Set(partitions.filter((_, index) => errors[index] === undefined))) {
+    if (group.offsets.has(partition))
+      records.push({ kind: 'offset-removed', group: group.group, partition });
+    records.push(...discardPending(group, partition));
+  }
+  return { errors, records };
 }
 
 /** Deletes an empty group together with its offsets. */
@@ -116,15 +115,18 @@ export function decideDelete(group: GroupState): Decided | Rejection {
  * - A native member may commit the partitions it holds, from the generation that assigned them.
  * - A KIP-848 member may do the same, and commit any partition in its current epoch.
  * - A classic member may commit any partition in the current generation, once that is assigned.
- * - A non-member may commit while the group is empty, or in a transaction: producers from before
- *   KIP-447 do not name the member.
+ * - A commit without a generation is accepted while the group is empty. It may have a member ID,
+ *   which a KIP-848 consumer chooses even if it never joins.
+ * - A transaction may commit if it names no member, instance or generation, as producers from before
+ *   KIP-447 do. An empty member ID is not enough: librdkafka clears only that when it is evicted.
  */
 function commitFence(
   group: GroupState,
   commit: Commit,
 ): (partition: PartitionKey) => ErrorCode | undefined {
-  if (commit.memberId === '') {
-    const isBlocked = memberCount(group) > 0 && commit.transaction === undefined;
+  if (commit.generation < 0 && memberCount(group) === 0) return () => undefined;
+  if (commit.generation < 0 && commit.memberId === '' && !commit.instanceId) {
+    const isBlocked = commit.transaction === undefined;
     return () => (isBlocked ? 'GROUP_NOT_EMPTY' : undefined);
   }
   if (group.classic !== undefined) {

@@ -57,6 +57,8 @@ export function checkPoll(
   catalog: TopicCatalog,
 ): Rejection | undefined {
   const { assignor } = poll;
+  if (poll.epoch < pollEpochs.away)
+    return rejected('INVALID_REQUEST', `invalid member epoch ${poll.epoch}; expected -2 or more`);
   if (assignor !== undefined && !isAssignor(assignor))
     return rejected(
       'UNSUPPORTED_ASSIGNOR',
@@ -86,6 +88,11 @@ function checkFirstPoll(group: GroupState, poll: Poll): Rejection | undefined {
     return rejected(
       'INVALID_REQUEST',
       'the first heartbeat must have a rebalance timeout, and topic names or a pattern',
+    );
+  if (poll.owned !== undefined && poll.owned.size > 0)
+    return rejected(
+      'INVALID_REQUEST',
+      `the member still owns ${poll.owned.size} partitions; release them before joining`,
     );
   const holder = findStaticMember(group.members, poll.instanceId);
   if (holder === undefined || holder.memberId === poll.memberId || holder.polling?.isAway)

@@ -45,7 +45,7 @@ export function decideShareHeartbeat(
   const known = group.shareMembers.get(heartbeat.memberId);
   const { mayJoin, topics = known?.topics, ...identity } = heartbeat;
   if (known === undefined && !mayJoin) return unknownMember;
-  if (topics === undefined)
+  if (topics === undefined || (mayJoin && topics.length === 0))
     return rejected('INVALID_REQUEST', 'the first heartbeat must list the subscribed topics');
   const member = { ...identity, topics };
   if (known !== undefined && isUnchanged(known, member)) return decided([]);

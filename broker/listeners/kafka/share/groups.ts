@@ -8,7 +8,7 @@ import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/s
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { AssignedShareMember } from '../../../coordinator/group/share-groups.ts';
-import { groupError } from '../errors.ts';
+import { groupError, heartbeatError, kafkaError } from '../errors.ts';
 import { groupOperations } from '../operations.ts';
 import { servePerKey } from '../per-key.ts';
 import type { KafkaContext, KafkaRouter } from '../router.ts';
@@ -21,7 +21,7 @@ const epochs = { leave: -1, join: 0, joined: 1 } as const;
 export function registerShareGroups(router: KafkaRouter, api: BrokerApi): void {
   router.register(shareGroupHeartbeatApi, {
     handle: (context, request) => heartbeat(api, context, request),
-    fail: groupError,
+    fail: heartbeatError,
   });
   const failed = (groupId: string, error: HighwaterError): ShareGroup => ({
     groupId,
@@ -51,10 +51,15 @@ async function heartbeat(
   }: RequestOf<typeof shareGroupHeartbeatApi>,
 ): Promise<ResponseOf<typeof shareGroupHeartbeatApi>> {
   const worker = { queue: groupId, memberId, clientId: context.clientId };
-  if (memberEpoch === epochs.leave) {
-    await queueMembership.leave(context, worker);
-    return { memberId, memberEpoch };
-  }
+  if (memberEpoch < epochs.leave)
+    return kafkaError(
+      'INVALID_REQUEST',
+      `invalid member epoch ${memberEpoch}; expected -1 or more`,
+    );
+  if (memberEpoch === epochs.leave)
+    return (await queueMembership.leave(context, worker))
+      ? { memberId, memberEpoch }
+      : kafkaError('UNKNOWN_MEMBER_ID', `member "${memberId}" is not in the group`);
   if (memberEpoch !== epochs.join && memberEpoch !== epochs.joined)
     throw new HighwaterError(
       'FENCED_MEMBER_EPOCH',

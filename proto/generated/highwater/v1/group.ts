@@ -410,7 +410,7 @@ export interface CommitOffsetsRequest {
   readonly group: string;
   /** Empty for an administrative commit, which requires the group to have no members. */
   readonly memberId: string;
-  /** The member's generation, which fences commits from former owners. */
+  /** The member's generation, which fences commits from former owners. 0 without a member ID. */
   readonly generation: number;
   readonly offsets: readonly OffsetCommit[];
   /** For an administrative commit: a UUID shared by all retries. Once an attempt has fully

@@ -8,7 +8,7 @@ import { serveGroups } from '../api-fixture.ts';
 describe('GroupApi.fetchOffsets', () => {
   it('returns a partition once, however often the request lists it', async () => {
     const { time, log, shard } = await loadShard();
-    const committed = shard.commit('g', commitRequest('', 0, 7));
+    const committed = shard.commit('g', commitRequest('', -1, 7));
     await time.advance(1);
     log.acknowledge();
     await committed;

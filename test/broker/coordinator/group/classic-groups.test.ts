@@ -118,6 +118,20 @@ describe('classic groups', () => {
     expect(await beat('x', 2)).toBeUndefined();
   });
 
+  it('rebalances when a restarted static member changes which protocol wins the vote', async () => {
+    const { join, sync, settle, afterDelay } = await openShard();
+    await afterDelay(join('x', { instanceId: 'i' }));
+    await settle(sync('x', 1));
+    const upgraded = { instanceId: 'i', protocols: protocols('a', 'sticky', 'range') };
+    expect(await settle(join('x2', upgraded))).toMatchObject({ generation: 2, protocol: 'sticky' });
+  });
+
+  it('does not rebalance for a follower that only changes its session timeout', async () => {
+    const { join, beat } = await stableGroup();
+    void join('y', { ...again, sessionTimeoutMs: 4_000 });
+    expect(await beat('x', 2)).toBeUndefined();
+  });
+
   it('lets a static member restart without a rebalance, and fences its old process', async () => {
     const { join, sync, beat, settle } = await stableGroup();
     expect(await settle(join('y2', { instanceId: 'i' }))).toMatchObject({ generation: 2 });

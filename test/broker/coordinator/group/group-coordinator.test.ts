@@ -115,7 +115,7 @@ describe('group coordinator', () => {
       await world.settle();
     };
     await lead(1, 1);
-    await world.run(coordinator.shardFor('g').commit('g', commitRequest('', 0, 7)));
+    await world.run(coordinator.shardFor('g').commit('g', commitRequest('', -1, 7)));
     const committed = () =>
       world.run(coordinator.shardFor('g').read('g', (group) => group?.offsets.get(key)?.offset));
     return { world, coordinator, lead, committed };
@@ -137,7 +137,7 @@ describe('group coordinator', () => {
     await lead(1, 2, nodes(1, 2));
     coordinator
       .shardFor('g')
-      .commit('g', commitRequest('', 0, 8))
+      .commit('g', commitRequest('', -1, 8))
       .catch(() => undefined);
     await world.settle();
     await lead(1, 3, nodes(1, 2));
@@ -150,7 +150,7 @@ describe('group coordinator', () => {
 
   it('reloads its __groups partition after a failed write if the broker is still the leader', async () => {
     const { world, coordinator, committed } = await activeCoordinator();
-    const commit = commitRequest('', 0, 8);
+    const commit = commitRequest('', -1, 8);
     const offsets = commit.offsets.map((entry) => ({
       ...entry,
       metadata: 'x'.repeat(9 * 2 ** 20),

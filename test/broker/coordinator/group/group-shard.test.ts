@@ -39,7 +39,7 @@ describe('group coordinator for one __groups partition', () => {
 
   it('does not return an offset before it is committed', async () => {
     const { time, log, shard } = await loadShard();
-    const committing = shard.commit('g', commitRequest('', 0, 7));
+    const committing = shard.commit('g', commitRequest('', -1, 7));
     const reading = shard.read('g', (state) => state?.offsets.get(key)?.offset);
     let isRead = false;
     void reading.then(() => (isRead = true));
@@ -72,7 +72,7 @@ describe('group coordinator for one __groups partition', () => {
   it('closes after a failed append and acknowledges nothing', async () => {
     const { time, log, shard, failures } = await loadShard();
     const connection = new FakeConnection();
-    const committing = shard.commit('g', commitRequest('', 0, 7));
+    const committing = shard.commit('g', commitRequest('', -1, 7));
     shard.join('g', joinRequest('m1', ['a']), connection);
     await time.advance(1);
     const outcome = committing.catch((error: HighwaterError) => error.code);
@@ -92,7 +92,7 @@ describe('group coordinator for one __groups partition', () => {
   ] as const)('a group change too large for one batch %s', async (_, failure) => {
     const { time, log, shard, failures } = await loadShard();
     log.failure = failure;
-    const commit = commitRequest('', 0, 7);
+    const commit = commitRequest('', -1, 7);
     const metadata = 'x'.repeat(9 * 1024 * 1024);
     const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, metadata })) };
     const committing = [commit, long, commit].map((entry, at) => shard.commit(`g${at}`, entry));
@@ -229,7 +229,7 @@ describe('group coordinator for one __groups partition', () => {
       metadata: at < 2_500 ? metadata : '',
       committedAtMs: 0,
     }));
-    const committed = shard.commit(group, { memberId: '', generation: 0, offsets });
+    const committed = shard.commit(group, { memberId: '', generation: -1, offsets });
     await time.advance(1);
     log.acknowledge();
     await committed;
@@ -275,7 +275,7 @@ describe('group coordinator for one __groups partition', () => {
 
   it('fails a read when an earlier in-flight write fails', async () => {
     const { time, log, shard } = await loadShard();
-    const committing = shard.commit('g', commitRequest('', 0, 7));
+    const committing = shard.commit('g', commitRequest('', -1, 7));
     await time.advance(1);
     const outcomes = Promise.allSettled([
       committing,
@@ -287,7 +287,7 @@ describe('group coordinator for one __groups partition', () => {
 
   it('fails group changes made just before it closes instead of appending them', async () => {
     const { time, log, shard } = await loadShard();
-    const committing = shard.commit('g', commitRequest('', 0, 7));
+    const committing = shard.commit('g', commitRequest('', -1, 7));
     shard.close();
     await expect(committing).rejects.toMatchObject({ code: 'NOT_COORDINATOR' });
     await time.advance(1);
@@ -389,7 +389,7 @@ describe('group coordinator limits', () => {
     };
     const names = Array.from({ length: limits.maxShardGroups }, (_, at) => `g${at}`);
     await settled(
-      Promise.all(names.map((name) => full.shard.commit(name, commitRequest('', 0, 1)))),
+      Promise.all(names.map((name) => full.shard.commit(name, commitRequest('', -1, 1)))),
     );
     return { ...full, settled };
   }
@@ -398,7 +398,7 @@ describe('group coordinator limits', () => {
     const { shard, settled } = await fullOfGroups();
     const join = (): void => shard.join('more', joinRequest('m1', ['a']), new FakeConnection());
     expect(join).toThrow(`expected at most ${limits.maxShardGroups}`);
-    await expect(shard.commit('more', commitRequest('', 0, 1))).rejects.toMatchObject({
+    await expect(shard.commit('more', commitRequest('', -1, 1))).rejects.toMatchObject({
       code: 'INVALID_REQUEST',
     });
     await settled(shard.delete('g0'));
@@ -412,7 +412,7 @@ describe('group coordinator limits', () => {
     const { time, log: read, shard } = await loadShard([...log.batches, ...other.log.batches]);
     expect(await shard.readAll(({ group }) => group)).toHaveLength(limits.maxShardGroups + 1);
     shard.join('more', joinRequest('m2', ['a']), new FakeConnection());
-    const committed = shard.commit('g0', commitRequest('', 0, 2));
+    const committed = shard.commit('g0', commitRequest('', -1, 2));
     await time.advance(1);
     read.acknowledge();
     expect(await committed).toEqual([undefined]);

@@ -55,7 +55,7 @@ describe('a group coordinator backed by a real partition log', () => {
     const { world, driver, lead, coordinate } = await replica();
     const before = await coordinate(1, [1, 2]);
     for (const at of [7, 8]) {
-      before.commit('g', commitRequest('', 0, at)).catch(() => undefined);
+      before.commit('g', commitRequest('', -1, at)).catch(() => undefined);
       await world.settle();
     }
     lead(2, 2, [1, 2]);
@@ -69,7 +69,7 @@ describe('a group coordinator backed by a real partition log', () => {
   it('fails a commit stalled below min ISR as maybe-written when leadership ends', async () => {
     const { world, driver, lead, coordinate } = await replica();
     const shard = await coordinate(1, [1, 2]);
-    const outcome = shard.commit('g', commitRequest('', 0, 7)).catch((error: unknown) => error);
+    const outcome = shard.commit('g', commitRequest('', -1, 7)).catch((error: unknown) => error);
     await world.settle();
     const alone = {
       leaderEpoch: leaderEpoch(1),
@@ -141,7 +141,7 @@ describe('a group coordinator backed by a real partition log', () => {
   it('appends batches that pin at most twice their size in memory', async () => {
     const { world, driver, coordinate } = await replica();
     const shard = await coordinate(1, [1]);
-    for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitRequest('', 0, at)));
+    for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitRequest('', -1, at)));
     const batches = await driver.log.read(offset(0), {
       maxBytes: 1e6,
       below: driver.log.endOffset,
@@ -153,7 +153,7 @@ describe('a group coordinator backed by a real partition log', () => {
   it('yields to the event loop while loading a long log from memory', async () => {
     const { world, driver, coordinate } = await replica();
     const shard = await coordinate(1, [1]);
-    const commit = commitRequest('', 0, 7);
+    const commit = commitRequest('', -1, 7);
     const offsets = commit.offsets.map((entry) => ({ ...entry, metadata: 'x'.repeat(200_000) }));
     for (const _ of 'ab') await world.run(shard.commit('g', { ...commit, offsets }));
     expect(driver.log.isInMemory(offset(0))).toBe(true);

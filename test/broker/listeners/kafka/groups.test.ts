@@ -17,6 +17,8 @@ import {
   offsetFetchApi,
   syncGroupApi,
 } from '../../../../proto/kafka/messages/groups.ts';
+import { initProducerIdApi } from '../../../../proto/kafka/messages/records.ts';
+import { txnOffsetCommitApi } from '../../../../proto/kafka/messages/transactions.ts';
 import type { Encodable, KafkaApi } from '../../../../proto/kafka/schema.ts';
 import { startCluster } from '../../../sim/scenarios/setup.ts';
 
@@ -71,7 +73,7 @@ describe('FindCoordinator', () => {
     const { coordinators } = await send(findCoordinatorApi, 6, { coordinatorKeys: ['a', '', 'a'] });
     expect(coordinators).toMatchObject([
       { key: 'a', nodeId: 1, errorCode: 0 },
-      { nodeId: -1, errorCode: kafkaErrors.INVALID_REQUEST },
+      { nodeId: -1, errorCode: kafkaErrors.INVALID_GROUP_ID },
     ]);
   });
 });
@@ -203,5 +205,39 @@ describe('group descriptions', () => {
       },
       { errorCode: 0, groupState: 'Dead' },
     ]);
+  });
+});
+
+describe('a request that names a member only in part', () => {
+  const topics = [{ name: 'orders', partitions: [{ committedOffset: 1 }] }];
+
+  it('cannot commit in a transaction with a generation but no member ID', async () => {
+    const ids = { transactionalId: 'evicted', groupId: 'evicting' };
+    await run(client.producer().transaction(() => undefined));
+    await world.time.advance(1_000);
+    const producer = await send(initProducerIdApi, 4, { ...ids, transactionTimeoutMs: 60_000 });
+    const commitIn = async (generationId: number) =>
+      (await send(txnOffsetCommitApi, 5, { ...ids, ...producer, generationId, topics })).topics[0]
+        ?.partitions[0]?.errorCode;
+    const memberId = await joinClassic(ids.groupId);
+    expect([await commitIn(1), await commitIn(-1)]).toEqual([kafkaErrors.UNKNOWN_MEMBER_ID, 0]);
+    await send(leaveGroupApi, 1, { ...ids, memberId });
+    expect(await commitIn(1)).toBe(kafkaErrors.UNKNOWN_MEMBER_ID);
+  });
+
+  it('commits with a member ID but no epoch only while the group is empty', async () => {
+    const request = { groupId: 'assigning', memberId: 'chosen-by-client', topics };
+    const commitAlone = async () =>
+      (await send(offsetCommitApi, 9, request)).topics[0]?.partitions[0]?.errorCode;
+    expect(await commitAlone()).toBe(0);
+    await joinClassic(request.groupId);
+    expect(await commitAlone()).toBe(kafkaErrors.UNKNOWN_MEMBER_ID);
+  });
+
+  it('is not sent to another coordinator for fetching with the epoch of a deleted group', async () => {
+    const { groups } = await send(offsetFetchApi, 9, {
+      groups: [{ groupId: 'gone', memberEpoch: 5 }],
+    });
+    expect(groups[0]?.errorCode).toBe(kafkaErrors.STALE_MEMBER_EPOCH);
   });
 });

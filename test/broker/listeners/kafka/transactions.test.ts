@@ -192,6 +192,14 @@ describe('TV1 transactions', () => {
     expect(await fetch(true)).toMatchObject({ errorCode: 0, committedOffset: 5 });
   });
 
+  it('ask a client that knows KIP-890 to abort after a write outside the transaction', async () => {
+    const { write } = await openProducer('abortable');
+    expect([await write(10, 0), await write(11, 0)]).toEqual([
+      kafkaErrors.INVALID_TXN_STATE,
+      kafkaErrors.TRANSACTION_ABORTABLE,
+    ]);
+  });
+
   it('report fencing with the code that the request version knows', async () => {
     const zombie = await openProducer('fenced');
     await openProducer('fenced');

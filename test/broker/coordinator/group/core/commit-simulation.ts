@@ -17,8 +17,10 @@ import {
   decideRemoval,
 } from '../../../../../broker/coordinator/group/core/membership.ts';
 import { type Commit, decideCommit } from '../../../../../broker/coordinator/group/core/offsets.ts';
+import { decideTransactionEnd } from '../../../../../broker/coordinator/group/core/pending-offsets.ts';
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
-import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
+import { producerId } from '../../../../../proto/model/ids.ts';
+import { leaderEpoch, offset, producerEpoch } from '../../../../../proto/model/offset.ts';
 import { Violation } from '../../../../scenario/replication/violation.ts';
 import { SeededRandom } from '../../../../support/runtime/seeded-random.ts';
 import { imageWithTopics, joinRequest } from '../group-builders.ts';
@@ -70,7 +72,7 @@ class CommitSimulation {
     if (drawn < 5) this.#join(name);
     else if (drawn < 6) this.#leave(name);
     else if (drawn < 7) this.#resetOffsets();
-    else if (actor === undefined) return;
+    else if (actor === undefined) this.#commitAfterEviction(name);
     else if (drawn < 18) receiveAssignment(actor, this.#group);
     else if (drawn < 26) this.#sendOwned(actor);
     else if (drawn < 32) this.#sendCommit(name, actor);
@@ -100,8 +102,15 @@ class CommitSimulation {
   #resetOffsets(): void {
     const hasMembers = this.#group.members.size > 0;
     const keys = [...this.#group.offsets.keys()];
-    const commit = { memberId: '', generation: 0, offsets: keys.map((key) => entry(key, 0)) };
+    const commit = { memberId: '', generation: -1, offsets: keys.map((key) => entry(key, 0)) };
     if (hasMembers) this.#commit(commit);
+  }
+
+  /** An evicted member commits a transaction as librdkafka does: with its generation, but no ID. */
+  #commitAfterEviction(name: string): void {
+    const transaction = { producerId: producerId(1), producerEpoch: producerEpoch(0) };
+    for (const message of this.#inFlight.get(name) ?? [])
+      if (message.kind === 'commit') this.#commit({ ...message.commit, memberId: '', transaction });
   }
 
   #sendOwned({ sent, generation, positions }: Actor): void {
@@ -128,6 +137,8 @@ class CommitSimulation {
   #commit(commit: Commit): void {
     const before = new Map(this.#group.offsets);
     this.#apply(decideCommit(this.#group, commit).records);
+    if (commit.transaction !== undefined)
+      this.#apply(decideTransactionEnd(this.#group, commit.transaction.producerId, true));
     for (const [key, { offset: at }] of before) {
       const after = this.#group.offsets.get(key)?.offset ?? 0;
       if (after < at)

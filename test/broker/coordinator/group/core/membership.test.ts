@@ -251,7 +251,7 @@ describe('group membership', () => {
       metadata: '',
       committedAtMs: 0,
     };
-    const outside = { memberId: '', generation: 0, offsets: [entry] };
+    const outside = { memberId: '', generation: -1, offsets: [entry] };
     expect(decideCommit(group, outside).errors).toEqual(['GROUP_NOT_EMPTY']);
     const empty = apply(group, decideRemoval(group, ['m1'], catalog));
     expect(decideCommit(empty, outside).errors).toEqual([undefined]);

@@ -28,7 +28,7 @@ describe('decideCommit', () => {
       metadata: '',
       committedAtMs: 0,
     }));
-    expect(decideCommit(emptyGroup('g'), { memberId: '', generation: 0, offsets })).toMatchObject({
+    expect(decideCommit(emptyGroup('g'), { memberId: '', generation: -1, offsets })).toMatchObject({
       errors: [undefined, undefined, undefined],
       records: [{ offset: { offset: 8 } }],
     });
@@ -72,7 +72,10 @@ class GroupTimeline {
       committedAtMs: atMs,
     }));
     const { members, generation } = this.#group;
-    const commit = { memberId: members.size > 0 ? 'm1' : '', generation, offsets };
+    const commit =
+      members.size > 0
+        ? { memberId: 'm1', generation, offsets }
+        : { memberId: '', generation: -1, offsets };
     this.apply(decideCommit(this.#group, commit).records, atMs);
   }
 

@@ -9,6 +9,7 @@ import {
   decideCommit,
   decideDelete,
   decideExpiry,
+  decideOffsetDeletion,
 } from '../../../../../broker/coordinator/group/core/offsets.ts';
 import {
   decideTransactionEnd,
@@ -33,12 +34,13 @@ function storedGroup() {
   };
   return {
     state,
+    apply,
     commit: (at: number, producer?: number) => {
       const transaction =
         producer === undefined
           ? undefined
           : { producerId: producerId(producer), producerEpoch: producerEpoch(0) };
-      apply(decideCommit(state(), { ...commitRequest('', 0, at), transaction }).records);
+      apply(decideCommit(state(), { ...commitRequest('', -1, at), transaction }).records);
     },
     end: (producer: number, isCommit: boolean) =>
       apply(decideTransactionEnd(state(), producerId(producer), isCommit)),
@@ -67,6 +69,14 @@ describe('pending offsets', () => {
     end(8, true);
     end(7, true);
     expect(position()).toBe(2);
+  });
+
+  it('do not bring back an offset that was deleted before their marker', () => {
+    const { apply, commit, end, position, state } = storedGroup();
+    commit(1, 7);
+    apply(decideOffsetDeletion(state(), [key], new Set()).records);
+    end(7, true);
+    expect(position()).toBeUndefined();
   });
 
   it('keep their group from being deleted or expired', () => {
