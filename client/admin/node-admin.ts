@@ -102,7 +102,7 @@ async function selectNodes(context: ClientContext, options: LogLevelOptions): Pr
 
 /**
  * Calls a broker directly, since it may be cut off from its peers. If that fails, or the node has no
- * known client address, any broker relays the call.
+ * known client address, the broker that supplies the client's metadata relays the call.
  */
 async function callNode<Request extends { readonly nodeId?: NodeId | undefined }, Response>(
   { calls, metadata }: ClientContext,
@@ -111,15 +111,26 @@ async function callNode<Request extends { readonly nodeId?: NodeId | undefined }
   options: RequestOptions,
 ): Promise<Response> {
   const { timeoutMs = defaultTimeoutMs } = options;
-  const { view, lastResponder } = metadata;
-  // Without metadata, the client follows no broker, and only knows one that has responded.
-  const relay =
-    view.brokers.size === 0 && lastResponder !== undefined ? () => lastResponder : undefined;
-  const broker = request.nodeId === undefined ? undefined : view.brokers.get(request.nodeId);
-  if (broker === undefined) return calls.call(method, request, { ...options, timeoutMs }, relay);
-  const half = { ...options, timeoutMs: Math.ceil(timeoutMs / 2) };
-  const direct = await calls
-    .call(method, request, half, () => formatHostPort(broker))
-    .catch(ignoreUnavailable);
-  return direct ?? calls.call(method, request, half);
+  const { nodeId } = request;
+  const broker = nodeId === undefined ? undefined : metadata.view.brokers.get(nodeId);
+  // Rotating through the brokers would end with the error of a dead relay instead of the node's.
+  const relay = () => metadata.lastResponder ?? '';
+  const routes = broker === undefined ? [relay] : [() => formatHostPort(broker), relay];
+  const limits = { ...options, timeoutMs: Math.ceil(timeoutMs / routes.length) };
+  let cause: HighwaterError | undefined;
+  for (const route of routes) {
+    try {
+      return await calls.call(method, request, limits, route);
+    } catch (caught) {
+      ignoreUnavailable(caught);
+      cause ??= HighwaterError.from(caught);
+    }
+  }
+  const { code, message } = HighwaterError.from(cause);
+  const subject = nodeId === undefined ? 'a broker' : `node ${nodeId}`;
+  throw new HighwaterError(
+    code,
+    `could not reach ${subject} within ${timeoutMs} ms; the last attempt failed with: ${message}`,
+    { cause },
+  );
 }

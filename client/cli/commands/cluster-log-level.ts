@@ -42,7 +42,7 @@ export const clusterLogLevelCommand: Command = {
     );
     const failed = results.filter(({ error }) => error !== undefined);
     for (const { nodeId, error } of failed)
-      output.note(`Node ${nodeId} did not respond: ${error?.message}`);
+      output.note(`No result from node ${nodeId}: ${error?.message}`);
     return failed.length === 0 ? exitCodes.ok : exitCodes.failed;
   },
 };

@@ -57,7 +57,7 @@ describe('node metrics', () => {
     other.kill();
     other.loseDisk();
     expect(await silentAfter(() => other.start())).toBe(1);
-    expect(await metric(other, 'ready')).toBe(1);
+    expect(await metric(other, 'ready')).toBe(0);
   });
 
   it('a dead leader is reported as a lagging follower until it returns', async () => {

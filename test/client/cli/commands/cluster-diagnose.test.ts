@@ -200,7 +200,7 @@ describe('cluster log-level', () => {
     for (const id of [2, 3]) cluster.node(id)?.kill();
     const { code, err } = await logLevel('reset');
     expect(code).toBe(1);
-    expect(err).toMatch(/Node 2 did not respond.*Node 3 did not respond/s);
+    expect(err).toMatch(/could not reach node 2.*could not reach node 3/s);
     expect(await levelsAfter('--node 1,4')).toEqual(['info', 'info']);
   });
 
