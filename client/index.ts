@@ -57,6 +57,7 @@ export type {
   GroupPartitionInfo,
   GroupReset,
   GroupResetStep,
+  GroupSettingInfo,
   GroupSummaryInfo,
 } from './admin/group-admin.ts';
 export type { ClusterHealth, VoterHealth } from './admin/health.ts';

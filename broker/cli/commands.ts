@@ -70,6 +70,11 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/group.ts')).groupDescribeCommand,
   },
   {
+    name: 'group config',
+    summary: "Show or change the settings of a group's KIP-848 members.",
+    load: async () => (await import('../../client/cli/commands/group.ts')).groupConfigCommand,
+  },
+  {
     name: 'group reset',
     summary: 'Reset the committed offsets of an empty group.',
     load: async () => (await import('../../client/cli/commands/group.ts')).groupResetCommand,

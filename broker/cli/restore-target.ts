@@ -140,6 +140,7 @@ export class ClientRestoreTarget implements RestoreTarget {
           set: body.value.credentials,
           remove: [],
         });
+      if (body?.kind === 'groupConfigChanged') await this.#configureGroup(body.value);
       if (body?.kind === 'queueChanged')
         await this.#createQueue(body.value).catch((caught: unknown) => {
           const { code, message } = HighwaterError.from(caught);
@@ -156,6 +157,14 @@ export class ClientRestoreTarget implements RestoreTarget {
         add: acls.splice(0, aclsPerRequest),
         remove: [],
       });
+  }
+
+  /** Keeps the settings of a group that already has some. */
+  async #configureGroup({ group, config }: RecordValue<'groupConfigChanged'>): Promise<void> {
+    const { calls } = this.#client.context;
+    const current = await calls.call(adminService.describeGroupConfig, { group }, this.#limits);
+    if (current.config.size === 0)
+      await this.#change(adminService.alterGroup, { group, set: config, reset: [] });
   }
 
   /** Unlike CreateQueue, this adds no default settings. */

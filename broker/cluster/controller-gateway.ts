@@ -98,6 +98,7 @@ interface AdminChanges {
     validateOnly?: boolean | undefined;
   }>;
   alterBroker: Change<SettingChanges & { nodeId?: NodeId | undefined }>;
+  alterGroup: Change<Omit<SettingChanges, 'lists'> & { group: string }>;
   alterAcls: Change<
     { add: readonly UncheckedAcl[]; remove: readonly UncheckedAcl[] },
     { changed: number }

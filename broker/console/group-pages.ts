@@ -122,10 +122,11 @@ export function toGroupView({
     type,
     protocolType,
     state,
-    members: members.map(({ memberId, clientId, clientHost, owned }) => ({
+    members: members.map(({ memberId, clientId, clientHost, protocol, owned }) => ({
       memberId,
       clientId,
       clientHost,
+      protocol,
       owned,
     })),
     partitions: partitions.map((row) => ({

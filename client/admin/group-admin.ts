@@ -1,5 +1,6 @@
 /** Consumer group administration: listing, lag, offset resets and deletion. */
 
+import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { OffsetQuery } from '../../proto/generated/highwater/v1/fetch.ts';
 import {
   type DescribeGroupResponse,
@@ -12,6 +13,7 @@ import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
+import { groupSettings } from '../../proto/model/group-settings.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
@@ -34,7 +36,7 @@ export interface GroupSummaryInfo {
   readonly group: string;
   /**
    * `consumer` if the coordinator assigns partitions, as it does for this client and for Kafka's
-   * KIP-848 consumers. `classic` if the members use Kafka's classic protocol.
+   * KIP-848 consumers. `classic` if all members use Kafka's classic protocol.
    */
   readonly type: string;
   /** `empty`, `reconciling` or `stable`. */
@@ -67,6 +69,8 @@ export interface GroupMemberInfo {
   readonly clientId: string;
   /** The IP address that the member connects from. Empty while it is disconnected. */
   readonly clientHost: string;
+  /** `native` for this client, or Kafka's `classic` or `consumer` (KIP-848). A group can mix them. */
+  readonly protocol: string;
   /** Partitions that the member currently owns, as `topic/partition`. */
   readonly owned: readonly string[];
   /** Partitions that the member will own once the rebalance completes. */
@@ -129,6 +133,16 @@ export interface GroupResetStep {
   readonly from: bigint | undefined;
   /** The new offset. */
   readonly to: bigint;
+}
+
+/** A setting returned by {@link GroupAdmin.config}. */
+export interface GroupSettingInfo {
+  /** The setting's name, such as `consumer.session.timeout.ms`. */
+  readonly name: string;
+  /** The group's own value, or else the default. */
+  readonly value: string;
+  /** Whether the group has no value of its own. */
+  readonly isDefault: boolean;
 }
 
 interface PageRequest {
@@ -197,6 +211,45 @@ export class GroupAdmin {
       const response = await coordinator.call(groupService.describeGroup, { group }, ms);
       return toGroupInfo(response, await completeLags(this.#context, response.lags, bounds));
     });
+  }
+
+  /** Returns a group's settings, which apply to Kafka's KIP-848 consumers. The group need not exist. */
+  async config(group: string, options?: RequestOptions): Promise<GroupSettingInfo[]> {
+    const { config } = await this.#context.calls.call(
+      adminService.describeGroupConfig,
+      { group },
+      options,
+    );
+    return groupSettings.map(({ name, default: value = '' }) => ({
+      name,
+      value: config.get(name) ?? value,
+      isDefault: !config.has(name),
+    }));
+  }
+
+  /**
+   * Changes a group's settings. Members adopt them with their next heartbeat. They can be set before
+   * the group exists, and remain after it is deleted.
+   *
+   * @param changes - Values by setting name. `undefined` resets a setting to its default.
+   * @throws `INVALID_CONFIG` if a name or a value is invalid.
+   */
+  async alter(
+    group: string,
+    changes: Readonly<Record<string, string | number | undefined>>,
+    options?: RequestOptions,
+  ): Promise<void> {
+    const { calls } = this.#context;
+    const set = new Map<string, string>();
+    const reset: string[] = [];
+    for (const [name, value] of Object.entries(validateOptions(changes, 'changes')))
+      if (value === undefined) reset.push(name);
+      else set.set(name, String(value));
+    await calls.change(
+      adminService.alterGroup,
+      { requestId: calls.requestId(), group, set, reset },
+      options,
+    );
   }
 
   /** Deletes a group and its committed offsets. The group must have no members. */
@@ -329,14 +382,17 @@ function toGroupInfo(response: DescribeGroupResponse, lags: readonly GroupLag[])
     state,
     generation: BigInt(generation),
     assignor,
-    members: members.map(({ memberId, instanceId, clientId, clientHost, owned, assigned }) => ({
-      memberId,
-      instanceId,
-      clientId,
-      clientHost,
-      owned: partitionNames(owned),
-      assigned: partitionNames(assigned),
-    })),
+    members: members.map(
+      ({ memberId, instanceId, clientId, clientHost, protocol, owned, assigned }) => ({
+        memberId,
+        instanceId,
+        clientId,
+        clientHost,
+        protocol,
+        owned: partitionNames(owned),
+        assigned: partitionNames(assigned),
+      }),
+    ),
     partitions: lags.map(toPartitionInfo),
   });
 }

@@ -12,6 +12,7 @@ import { decideIntent } from '../state/core/brokers/intents.ts';
 import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster.ts';
 import type { ElectionTracker } from '../state/core/elections/election-tracker.ts';
 import { decideElectLeader } from '../state/core/elections/operator-election.ts';
+import { decideAlterGroup } from '../state/core/group-settings.ts';
 import { decideAlterQueue, decideCreateQueue, decideDeleteQueue } from '../state/core/queues.ts';
 import { decideReassignment } from '../state/core/reassignment.ts';
 import { decideAlterBroker } from '../state/core/settings.ts';
@@ -109,6 +110,7 @@ function clusterHandlers({
 }: AdminHandlersOptions): (readonly [string, AdminHandler])[] {
   const { avoided } = elections;
   return [
+    adminHandler(adminService.alterGroup, decideAlterGroup, emptyResponse),
     adminHandler(adminService.alterBroker, decideAlterBroker, emptyResponse),
     adminHandler(
       adminService.drainBroker,

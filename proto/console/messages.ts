@@ -175,6 +175,7 @@ export interface GroupView {
     readonly memberId: string;
     readonly clientId: string;
     readonly clientHost: string;
+    readonly protocol: string;
     readonly owned: readonly string[];
   }[];
   readonly partitions: readonly {

@@ -59,6 +59,8 @@ export interface MetadataImage {
   readonly quotas: PersistentMap<string, Quota>;
   /** Queues by name. */
   readonly queues: PersistentMap<string, QueueImage>;
+  /** The explicit settings of the consumer groups that have any, by group name. */
+  readonly groupConfigs: PersistentMap<string, ReadonlyMap<string, string>>;
 }
 
 /** The latest incarnation (process) of a registered broker. */
@@ -142,6 +144,7 @@ export const emptyImage: MetadataImage = Object.freeze({
   users: PersistentMap.empty<string, User>(),
   quotas: PersistentMap.empty<string, Quota>(),
   queues: PersistentMap.empty<string, QueueImage>(),
+  groupConfigs: PersistentMap.empty<string, ReadonlyMap<string, string>>(),
   requests: {
     byId: PersistentMap.empty<string, RememberedRequest>(),
     order: PersistentMap.empty<number, string>(),

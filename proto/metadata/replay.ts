@@ -197,6 +197,8 @@ function replayBody(
       return putUser(draft, body.value);
     case 'quotaChanged':
       return putQuota(draft, body.value);
+    case 'groupConfigChanged':
+      return setGroupConfig(draft, body.value);
     case 'queueChanged':
       return putQueue(draft, body.value);
     case 'queueDeleted':
@@ -463,6 +465,16 @@ function putUser(draft: ImageDraft, user: User): string | undefined {
     credentials.length === 0
       ? users.delete(name, owner)
       : users.set(name, { name, credentials }, owner);
+  return undefined;
+}
+
+function setGroupConfig(
+  draft: ImageDraft,
+  { group, config }: RecordValue<'groupConfigChanged'>,
+): undefined {
+  const { groupConfigs, owner } = draft;
+  draft.groupConfigs =
+    config.size === 0 ? groupConfigs.delete(group, owner) : groupConfigs.set(group, config, owner);
   return undefined;
 }
 

@@ -22,6 +22,8 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
   for (const quota of image.quotas.values()) yield record('quotaChanged', quota);
   for (const { name, queueId, config } of image.queues.values())
     yield record('queueChanged', { name, queueId, config });
+  for (const [group, config] of image.groupConfigs.entries())
+    yield record('groupConfigChanged', { group, config });
   if (nextProducerId > 0) {
     yield record('producerIdsAllocated', { first: producerId(0), count: nextProducerId });
   }

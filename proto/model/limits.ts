@@ -202,6 +202,8 @@ export const limits = {
   maxShardGroups: 5_000,
   /** Queues in a cluster. Every node holds their settings. More fail with INVALID_REQUEST. */
   maxQueues: 10_000,
+  /** Consumer groups that have settings of their own. */
+  maxConfiguredGroups: 10_000,
   /** Memory of Kafka's share sessions on one broker. One connection may use an eighth of it. */
   maxShareSessionBytes: 64 * 1024 * 1024,
   /** Classic members' data per partition of `__groups`. More fails with GROUP_MAX_SIZE_REACHED. */

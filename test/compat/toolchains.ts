@@ -1,5 +1,10 @@
 /** Installs and runs programs in other languages. Downloads are cached in `node_modules/.cache`. */
-import { execFile, spawn, spawnSync } from 'node:child_process';
+import {
+  type ChildProcessWithoutNullStreams,
+  execFile,
+  spawn,
+  spawnSync,
+} from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
@@ -106,6 +111,11 @@ export class Java {
   /** Runs a class or a source file, and resolves to its output. */
   run(main: string, ...args: string[]): Promise<string> {
     return runCommand('java', [...this.#options, main, ...args]);
+  }
+
+  /** Starts a program that the caller talks to, and must end. */
+  spawn(main: string, ...args: string[]): ChildProcessWithoutNullStreams {
+    return spawn('java', [...this.#options, main, ...args]);
   }
 
   /** Starts a server, which is killed on disposal. Its log is printed if the test fails. */

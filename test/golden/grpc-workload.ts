@@ -136,6 +136,14 @@ async function plainCalls(leader: string): Promise<void> {
       { topics: [topic], minRevision: revision(1), linearizable: true },
       { timeoutMs },
     );
+    const group = { group: 'tuned' };
+    const set = new Map([['consumer.session.timeout.ms', '10000']]);
+    await channel.unary(
+      adminService.alterGroup,
+      { ...group, requestId: 'tune', set, reset: [] },
+      { timeoutMs },
+    );
+    await channel.unary(adminService.describeGroupConfig, group, { timeoutMs });
     await channel.unary(
       adminService.alterBroker,
       { requestId: 'throttle', set: new Map([[leaderRateSetting, '1000000']]), reset: [] },

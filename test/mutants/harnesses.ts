@@ -8,6 +8,8 @@ import { join } from 'node:path';
 import type * as Lease from '../broker/cluster/core/random-lease-run.ts';
 import type * as Readiness from '../broker/cluster/core/readiness-cases.ts';
 import type * as Group from '../broker/coordinator/group/core/commit-simulation.ts';
+import type * as Failovers from '../broker/coordinator/group/failover-run.ts';
+import type * as Migration from '../broker/coordinator/group/migration-run.ts';
 import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
 import type * as Producer from '../client/producer/core/randomized-producer.ts';
@@ -182,6 +184,22 @@ export const harnesses: readonly Harness[] = [
     }),
   },
   {
+    name: 'group-migration',
+    areas: ['group-migration'],
+    load: loader<typeof Migration>(
+      'test/broker/coordinator/group/migration-run.ts',
+      (module, seed) => module.runMigration(seed),
+    ),
+  },
+  {
+    name: 'group-failovers',
+    areas: ['group-session'],
+    lastSeed: 1,
+    load: loader<typeof Failovers>('test/broker/coordinator/group/failover-run.ts', (module) =>
+      module.runFailovers('native', 2_000),
+    ),
+  },
+  {
     name: 'transaction-simulator',
     areas: ['transaction'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
@@ -209,7 +227,7 @@ export const harnesses: readonly Harness[] = [
   },
   {
     name: 'kafka-groups-simulator',
-    areas: ['kafka-group'],
+    areas: ['kafka-group', 'group-migration'],
     load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
       assertNoViolation(await module.simulateCluster(seed, { variants: ['kafka-groups'] })),
     ),

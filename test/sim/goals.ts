@@ -97,6 +97,10 @@ export const kafkaGroupGoals: readonly string[] = [
   'kafka-consumer commit NONE',
   'kafka-consumer commit STALE_MEMBER_EPOCH',
   'kafka-consumer commit FENCED_INSTANCE_ID',
+  'kafka-mixed joined with a leader',
+  'kafka-mixed joined without a leader',
+  'kafka-mixed commit NONE',
+  'kafka-mixed commit ILLEGAL_GENERATION',
 ];
 
 export const quorumGoals: readonly string[] = [

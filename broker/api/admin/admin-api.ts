@@ -29,7 +29,7 @@ import {
 } from '../../cluster/metadata-source.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
-import type { Admission } from '../admission.ts';
+import { type Admission, checkClientName } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
@@ -76,6 +76,12 @@ type Permission = readonly [Operation, Resource];
 
 const alterCluster = (): Permission => ['alter', { kind: 'cluster' }];
 
+/** Throws if the name is invalid. */
+function groupResource(name: string): Resource {
+  checkClientName('group name', name, 1);
+  return { kind: 'group', name };
+}
+
 const requiredPermission: {
   readonly [Kind in ClusterChangeKind]: (request: AdminChange<Kind>) => Permission;
 } = {
@@ -84,6 +90,7 @@ const requiredPermission: {
   alterTopic: ({ name }) => ['alter-configs', { kind: 'topic', name }],
   addPartitions: ({ name }) => ['alter', { kind: 'topic', name }],
   alterBroker: () => ['alter-configs', { kind: 'cluster' }],
+  alterGroup: ({ group }) => ['alter-configs', groupResource(group)],
   alterAcls: alterCluster,
   alterUser: alterCluster,
   alterQuota: () => ['alter-configs', { kind: 'cluster' }],
@@ -226,6 +233,13 @@ export class AdminApi {
       config: topic.config,
       replicas: topic.partitions.get(partitionNumber(0))?.replicas.length ?? 1,
     };
+  }
+
+  /** Returns the explicit settings of a consumer group, which need not exist. */
+  async groupConfig(context: RequestContext, group: string): Promise<ReadonlyMap<string, string>> {
+    this.#options.admission.authorize(context, 'describe-configs', groupResource(group));
+    await waitForLatestMetadata(this.#options, context);
+    return this.#options.metadata.image.groupConfigs.get(group) ?? new Map();
   }
 
   /** Returns this broker's start-up settings and the dynamic settings that apply to it. */

@@ -14,6 +14,7 @@ import {
   type GroupType,
   groupPhase,
   groupType,
+  type Member,
   memberCount,
   type Subscription,
 } from '../../coordinator/group/core/group-state.ts';
@@ -43,9 +44,11 @@ export interface GroupRoster extends Omit<GroupSummary, 'members'> {
 export interface MemberDescription
   extends Pick<JoinRequest, 'memberId' | 'instanceId' | 'clientId'> {
   readonly clientHost: string;
+  /** `consumer` is KIP-848. A mixed group has members of several protocols. */
+  readonly protocol: 'classic' | 'consumer' | 'native';
   /** A KIP-848 member's epoch. For other members, the group's generation. */
   readonly epoch: number;
-  /** Empty for a classic member. */
+  /** Empty in a classic group. */
   readonly subscription: Subscription;
   /** The target assignment. It differs from `owned` during a rebalance. */
   readonly assigned: readonly AssignedPartitions[];
@@ -78,6 +81,7 @@ export function groupRoster(
     clientId: member.clientId,
     clientHost: member.polling?.clientHost ?? shard.remoteHostOf(group, member.memberId),
     epoch: member.polling?.isAway ? pollEpochs.away : (member.polling?.epoch ?? generation),
+    protocol: protocolOf(member),
     subscription: member.subscription,
     assigned: groupKeysByTopic(image, member.target),
     owned: groupKeysByTopic(image, member.held.keys()),
@@ -90,6 +94,7 @@ export function groupRoster(
       clientId: member.clientId,
       clientHost: member.clientHost,
       epoch: generation,
+      protocol: 'classic',
       subscription: { topics: [], pattern: '' },
       assigned,
       owned: assigned,
@@ -100,6 +105,11 @@ export function groupRoster(
     });
   }
   return { ...summarizeGroup(state), generation, assignor, members };
+}
+
+function protocolOf({ polling }: Member): MemberDescription['protocol'] {
+  if (polling === undefined) return 'native';
+  return polling.classic === undefined ? 'consumer' : 'classic';
 }
 
 /** Removes the topics that a client may not describe, and the opaque bytes that name one. */

@@ -51,7 +51,7 @@ export class MembershipApi {
     this.#options = options;
   }
 
-  /** Joins a classic group. Resolves when all its members have joined, or have timed out. */
+  /** Joins as a classic member. In a classic group, this waits for all members to join or time out. */
   async join(
     context: RequestContext,
     group: string,
@@ -79,19 +79,25 @@ export class MembershipApi {
       // The group outlives the request buffer.
       return { name, metadata: copyUnpooled(metadata) };
     });
-    return classic.join(group, {
-      ...request,
-      memberId,
-      isNew,
-      clientId,
-      protocols,
-      clientHost: remoteHostOf(context),
-    });
+    return classic.join(
+      group,
+      {
+        ...request,
+        memberId,
+        isNew,
+        clientId,
+        protocols,
+        clientHost: remoteHostOf(context),
+      },
+      (topics) => this.#authorizeTopics(context, topics),
+    );
   }
 
   /** Resolves to a classic member's assignment, once the leader has sent it. */
   async sync(context: RequestContext, group: string, request: ClassicSync): Promise<ClassicView> {
-    return this.#shard(context, group).classic.sync(group, request);
+    return this.#shard(context, group).classic.sync(group, request, (topics) =>
+      this.#authorizeTopics(context, topics),
+    );
   }
 
   /** Extends a classic member's session. Fails with REBALANCE_IN_PROGRESS if it must rejoin. */
@@ -115,10 +121,9 @@ export class MembershipApi {
 
   /** Handles a KIP-848 heartbeat. */
   async poll(context: RequestContext, group: string, request: PollRequest): Promise<PollResponse> {
-    const { admission, metadata, random } = this.#options;
+    const { metadata, random } = this.#options;
     const shard = this.#shard(context, group);
-    for (const name of request.topics ?? [])
-      admission.authorize(context, 'describe', { kind: 'topic', name });
+    this.#authorizeTopics(context, request.topics ?? []);
     const memberId =
       request.memberId === '' && request.epoch === pollEpochs.join
         ? random.uuid()
@@ -144,6 +149,11 @@ export class MembershipApi {
   #authorize(context: RequestContext, group: string): void {
     checkGroupName(group);
     this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
+  }
+
+  #authorizeTopics(context: RequestContext, topics: readonly string[]): void {
+    for (const name of topics)
+      this.#options.admission.authorize(context, 'describe', { kind: 'topic', name });
   }
 
   #shard(context: RequestContext, group: string): GroupShard {

@@ -69,6 +69,7 @@ const portableKinds: ReadonlySet<RecordKind | undefined> = new Set([
   'userChanged',
   'quotaChanged',
   'queueChanged',
+  'groupConfigChanged',
 ] as const);
 
 /** The records, other than topics, that mean the same in a cluster with other nodes. */

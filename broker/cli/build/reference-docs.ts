@@ -5,6 +5,7 @@
 
 import { brokerSettings } from '../../../proto/model/broker-settings.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
+import { groupSettings } from '../../../proto/model/group-settings.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { nodeSettings } from '../../../proto/model/node-settings.ts';
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
@@ -86,6 +87,12 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     "These are accepted so that Kafka's tools can send them. Most accept only Kafka's default, and refuse any other value.",
     '',
     ...table(kafkaTopicSettings),
+    '',
+    '## Consumer group',
+    '',
+    "Set these with `highwater group config`, or with Kafka's tools as the configs of a group.",
+    '',
+    ...table(groupSettings),
     '',
     '## Queue',
     '',

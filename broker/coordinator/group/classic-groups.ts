@@ -7,9 +7,7 @@ import type { HighwaterError } from '../../../proto/model/errors.ts';
 import {
   addedBytes,
   type ClassicJoin,
-  type ClassicSender,
   type ClassicSync,
-  checkClassicSender,
   classicHead,
   decideClassicJoin,
   decideClassicRemoval,
@@ -27,15 +25,8 @@ import {
   emptyGroup,
   type GroupState,
 } from './core/group-state.ts';
-import {
-  type Decided,
-  instanceFenced,
-  type Rejection,
-  toError,
-  unknownMember,
-} from './core/membership.ts';
+import { type Decided, instanceFenced, toError, unknownMember } from './core/membership.ts';
 import type { GroupHost } from './group-host.ts';
-import { MemberSessions } from './member-sessions.ts';
 
 /** A generation as one member sees it. */
 export interface ClassicView extends Omit<ClassicHead, 'phase'> {
@@ -62,8 +53,6 @@ interface Barrier {
   readonly waiters: Map<string, Waiter>;
 }
 
-/** An issued ID is normally used within a round trip. A client whose ID was evicted asks again. */
-const maxIssuedIds = 4_096;
 /**
  * How long an empty group waits after its first member joins. Members that start together then share
  * one rebalance, and the leader has time to load its topics' metadata. Without that, kafka-python
@@ -73,10 +62,7 @@ const initialDelayMs = 500;
 
 export class ClassicGroups {
   readonly #host: GroupHost;
-  readonly #sessions = new MemberSessions();
   readonly #barriers = new Map<string, Barrier>();
-  /** Member IDs that were issued but have not joined yet, oldest first. */
-  readonly #issuedIds = new Set<string>();
   /** The metadata and assignments of all members. */
   #bytes = 0;
 
@@ -84,32 +70,18 @@ export class ClassicGroups {
     this.#host = host;
   }
 
-  /** Lets `memberId` join later. A client that knows its ID can retry without adding members (KIP-394). */
-  issueId(group: string, memberId: string): void {
-    this.#host.open(group);
-    this.#issuedIds.add(memberId);
-    const [oldest = ''] = this.#issuedIds;
-    if (this.#issuedIds.size > maxIssuedIds) this.#issuedIds.delete(oldest);
-  }
-
   /** Resolves when the member's generation has begun, which can take the rebalance timeout. */
   async join(group: string, request: ClassicJoin): Promise<ClassicView> {
-    const { memberId } = request;
+    const { memberId, isNew } = request;
     const state = this.#host.open(group);
     this.#host.checkGroupLimit(group);
-    const isNew = request.isNew || this.#issuedIds.has(memberId);
-    const decision = limitShardBytes(
-      state,
-      decideClassicJoin(state, { ...request, isNew }),
-      this.#bytes,
-    );
-    if (decision.kind === 'rejected') return this.#reject(decision);
+    const decision = limitShardBytes(state, decideClassicJoin(state, request), this.#bytes);
+    if (decision.kind === 'rejected') return this.#host.reject(decision);
     // A member that retries while the log is blocked sends no heartbeats, but is alive.
-    this.touch(group, memberId);
+    this.#markArrived(group, memberId);
     this.#host.writer.checkWritable();
-    this.#issuedIds.delete(memberId);
     if (isNew) this.#host.log('member-joined', state, [memberId]);
-    this.#sessions.expect(group, memberId, this.#host.clock.now());
+    this.#host.sessions.expect(group, memberId);
     this.#apply(group, decision, instanceFenced);
     const view = this.#waitOut('joining', group, memberId);
     this.#advance(group);
@@ -120,26 +92,28 @@ export class ClassicGroups {
   async sync(group: string, request: ClassicSync): Promise<ClassicView> {
     const state = this.#host.open(group);
     const decision = limitShardBytes(state, decideSync(state, request), this.#bytes);
-    if (decision.kind === 'rejected') return this.#reject(decision);
+    if (decision.kind === 'rejected') return this.#host.reject(decision);
     this.#host.writer.checkWritable();
     this.#apply(group, decision);
     return this.#waitOut('syncing', group, request.memberId);
   }
 
-  /** Extends the member's session. Fails with REBALANCE_IN_PROGRESS if the member must rejoin. */
-  async heartbeat(group: string, sender: ClassicSender): Promise<void> {
-    const state = this.#host.open(group);
-    const rejection = checkClassicSender(state, sender);
-    if (rejection !== undefined) return this.#reject(rejection);
-    this.touch(group, sender.memberId);
-    if (classicHead(state).phase === 'joining') return this.#reject(rebalanceInProgress);
-    return new Promise((resolve, reject) =>
-      this.#host.writer.confirmLeadership((error) => (error ? reject(error) : resolve())),
-    );
+  /** Writes an upgrade, which interrupts the requests that wait for a classic rebalance. */
+  upgrade(group: string, decision: Decided): void {
+    if (decision.records.length === 0) return;
+    for (const { reject } of this.#barriers.get(group)?.waiters.values() ?? [])
+      reject(toError(rebalanceInProgress));
+    this.#barriers.delete(group);
+    this.#host.log('group-upgraded', this.#state(group), []);
+    this.#apply(group, decision);
   }
 
-  touch(group: string, memberId: string): void {
-    this.#sessions.touch(group, memberId, this.#host.clock.now());
+  /** Writes a downgrade, unless the shard has no space for another classic group. */
+  downgrade(group: string, decision: Decided): void {
+    const state = this.#state(group);
+    if ('code' in limitShardBytes(state, decision, this.#bytes)) return;
+    this.#host.log('group-downgraded', state, []);
+    this.#apply(group, decision);
   }
 
   /** Removes members of the group. The caller has checked that the log is writable. */
@@ -151,14 +125,15 @@ export class ClassicGroups {
     this.#advance(group);
   }
 
-  /** Expires sessions, initial delays and rebalance phases. */
-  tick(): void {
-    const { groups, clock, writer } = this.#host;
-    // A client cannot heartbeat while its request waits.
+  /** Extends the sessions of members whose request waits, because they cannot heartbeat meanwhile. */
+  touchWaiting(): void {
     for (const [group, { waiters }] of this.#barriers)
-      for (const memberId of waiters.keys()) this.touch(group, memberId);
-    for (const [group, members] of this.#sessions.expired(groups, clock.now()))
-      if (writer.isWritable) this.remove(group, members, 'member-expired');
+      for (const memberId of waiters.keys()) this.#markArrived(group, memberId);
+  }
+
+  /** Expires initial delays and rebalance phases. */
+  tick(): void {
+    const { clock, writer } = this.#host;
     for (const [group, { deadlineMs, waiters }] of [...this.#barriers]) {
       if (!writer.isWritable) continue;
       const isOverdue = clock.now() >= deadlineMs;
@@ -167,13 +142,10 @@ export class ClassicGroups {
     }
   }
 
-  /** Restarts every session and unfinished phase with its full timeout. */
+  /** Restarts every unfinished phase with its full timeout, since members must repeat their requests. */
   onLoaded(): void {
     for (const { group, classicMembers } of this.#host.groups.values()) {
-      for (const member of classicMembers.values()) {
-        this.#sessions.expect(group, member.memberId, this.#host.clock.now());
-        this.#bytes += storedBytes(group, member);
-      }
+      for (const member of classicMembers.values()) this.#bytes += storedBytes(group, member);
       this.#followPhase(group);
     }
   }
@@ -182,6 +154,12 @@ export class ClassicGroups {
     for (const { waiters } of this.#barriers.values())
       for (const { reject } of waiters.values()) reject(error);
     this.#barriers.clear();
+  }
+
+  /** A member whose request is at the barrier is neither silent nor late. */
+  #markArrived(group: string, memberId: string): void {
+    this.#host.sessions.touch(group, memberId);
+    this.#host.sessions.awaitRelease(group, memberId, undefined);
   }
 
   #advance(group: string, isOverdue = false): void {
@@ -194,15 +172,15 @@ export class ClassicGroups {
   #apply(group: string, { records }: Decided, removal = unknownMember): void {
     if (records.length === 0) return;
     this.#bytes += addedBytes(this.#state(group), records);
+    const removed = records.filter((record) => record.kind === 'member-removed');
+    for (const { memberId } of removed) this.#host.sessions.remove(group, memberId);
     // Responses wait for the commit themselves.
     this.#host.write(records, () => undefined);
     const waiters = this.#barriers.get(group)?.waiters;
-    for (const record of records) {
-      if (record.kind !== 'member-removed') continue;
-      this.#sessions.remove(group, record.memberId);
+    for (const record of removed) {
       const waiter = waiters?.get(record.memberId);
       waiters?.delete(record.memberId);
-      if (waiter !== undefined) this.#reject(removal).catch(waiter.reject);
+      if (waiter !== undefined) this.#host.reject(removal).catch(waiter.reject);
     }
     this.#followPhase(group);
   }
@@ -221,7 +199,9 @@ export class ClassicGroups {
     else this.#barriers.set(group, { phase, earliestEndMs, deadlineMs, waiters: new Map() });
     for (const [memberId, { resolve, reject }] of previous?.waiters ?? []) {
       const response =
-        phase === 'joining' ? this.#reject(rebalanceInProgress) : this.#respond(group, memberId);
+        phase === 'joining'
+          ? this.#host.reject(rebalanceInProgress)
+          : this.#respond(group, memberId);
       response.then(resolve, reject);
     }
   }
@@ -245,15 +225,9 @@ export class ClassicGroups {
       assignment: state.classicMembers.get(memberId)?.assignment ?? Buffer.alloc(0),
       members: memberId === head.leader ? [...state.classicMembers.values()] : [],
     };
-    this.touch(group, memberId);
+    this.#markArrived(group, memberId);
     await this.#host.committed();
     return view;
-  }
-
-  /** A rejection reveals state too, so it waits for that state to be committed. */
-  async #reject(rejection: Rejection): Promise<never> {
-    await this.#host.committed();
-    throw toError(rejection);
   }
 
   #state(group: string): GroupState {

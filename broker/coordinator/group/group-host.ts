@@ -1,11 +1,14 @@
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
 import type { GroupRecord, GroupState } from './core/group-state.ts';
+import type { Rejection } from './core/membership.ts';
+import type { MemberSessions } from './member-sessions.ts';
 
 /** The parts of the shard that classic groups and share groups run on. */
 export interface GroupHost {
   readonly groups: ReadonlyMap<string, GroupState>;
   readonly clock: Clock;
+  readonly sessions: MemberSessions;
   readonly writer: Pick<
     ShardWriter<GroupRecord>,
     'isWritable' | 'checkWritable' | 'confirmLeadership'
@@ -16,8 +19,16 @@ export interface GroupHost {
   write(records: readonly GroupRecord[], done: CommitCallback): void;
   /** Resolves once everything written so far is committed. */
   committed(): Promise<void>;
+  /** Fails a request. A rejection reveals state too, so it waits for that state to be committed. */
+  reject(rejection: Rejection): Promise<never>;
   log(
-    event: 'member-joined' | 'member-left' | 'member-expired' | 'member-late',
+    event:
+      | 'member-joined'
+      | 'member-left'
+      | 'member-expired'
+      | 'member-late'
+      | 'group-upgraded'
+      | 'group-downgraded',
     group: GroupState,
     members: readonly string[],
   ): void;

@@ -1,5 +1,6 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { type GroupSettings, readGroupSettings } from '../../../proto/model/group-settings.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
@@ -7,12 +8,14 @@ import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shar
 import type { CommitCallback } from '../runtime/shard-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
 import { ClassicGroups } from './classic-groups.ts';
+import { ClassicMembers } from './classic-members.ts';
 import {
   emptyGroup,
   findStaticMember,
   type GroupRecord,
   type GroupState,
   type Groups,
+  groupType,
   type Member,
   memberCount,
   type PartitionKey,
@@ -33,6 +36,7 @@ import {
   toError,
   unknownMember,
 } from './core/membership.ts';
+import { decideDowngrade, decideUpgrade, type Upgrade } from './core/migration.ts';
 import {
   type Commit,
   decideCommit,
@@ -95,6 +99,8 @@ const eventMessages = {
   'member-expired': 'Removed members from the consumer group because their sessions timed out.',
   'member-late':
     'Removed members from the consumer group because they missed the rebalance timeout.',
+  'group-upgraded': 'The coordinator now assigns the partitions of this formerly classic group.',
+  'group-downgraded': 'The group is a classic group again, because only classic members remain.',
   'rebalance-deferred': 'Deferred a rebalance because the coordinator has a write backlog.',
   'offsets-expired': 'Deleted committed offsets that outlived the offset retention period.',
   'group-deleted': 'Deleted the consumer group.',
@@ -102,10 +108,11 @@ const eventMessages = {
 
 /** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
 export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
-  readonly classic: ClassicGroups;
+  readonly classic: ClassicMembers;
   readonly share: ShareGroups;
   readonly #options: GroupShardOptions;
-  readonly #sessions = new MemberSessions();
+  readonly #sessions: MemberSessions;
+  readonly #classicGroups: ClassicGroups;
   /** Not persisted, because a new coordinator rebalances every group. */
   readonly #pendingRebalances = new Set<string>();
   /** The versions of polling members whose assignment has been sent. */
@@ -114,17 +121,31 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   constructor(options: GroupShardOptions) {
     super(groupStateMachine, options);
     this.#options = options;
+    const shared = { groups: this.state, clock: options.clock, writer: this.writer };
+    this.#sessions = new MemberSessions({
+      ...shared,
+      write: (record) => this.write([record], () => undefined),
+    });
     const host: GroupHost = {
-      groups: this.state,
-      clock: options.clock,
-      writer: this.writer,
+      ...shared,
+      sessions: this.#sessions,
       open: (group) => this.#open(group),
       checkGroupLimit: (group) => this.#checkGroupLimit(group),
       write: (records, done) => this.write(records, done),
       committed: () => this.writeAndWait([]),
+      reject: (rejection) => this.writeAndWait([]).then(() => Promise.reject(toError(rejection))),
       log: (event, state, members) => this.#log(event, state, members),
     };
-    this.classic = new ClassicGroups(host);
+    this.#classicGroups = new ClassicGroups(host);
+    this.classic = new ClassicMembers(
+      {
+        ...host,
+        catalog: (group) => this.#catalog(group),
+        admit: (state, request) => this.#admit(state, request),
+        apply: (group, records) => this.#apply(group, records),
+      },
+      this.#classicGroups,
+    );
     this.share = new ShareGroups(host, options.image);
   }
 
@@ -132,7 +153,9 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   join(group: string, request: JoinRequest, connection: MemberConnection): void {
     this.checkReady();
     this.#checkGroupLimit(group);
-    const state = this.state.get(group) ?? emptyGroup(group);
+    const upgrade = decideUpgrade(this.state.get(group) ?? emptyGroup(group), this.#catalog(group));
+    if (upgrade.kind === 'rejected') throw toError(upgrade);
+    const { state } = upgrade;
     const { isLeaseHeld } = this.#options.log;
     const isAwaited = (memberId: string) => this.#sessions.isAwaited(group, memberId);
     const deferRebalance = this.#shouldDeferRebalance(group);
@@ -145,13 +168,13 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const { records } = decision;
     // Without the lease, even resending an assignment takes a write, and nothing would retry it.
     if (records.length > 0 || !isLeaseHeld) this.writer.checkWritable();
-    this.#sessions.connect(group, request.memberId, connection, this.#options.clock.now());
+    this.#sessions.connect(group, request.memberId, connection);
     const existing = state.members.get(request.memberId);
     if (existing === undefined) this.#log('member-joined', state, [request.memberId]);
     else if (records.length === 0)
       return this.write([], this.#assignmentSender(group, existing, state.generation));
     if (deferRebalance) this.#deferRebalance(state);
-    this.#apply(group, records);
+    this.#applyJoin(upgrade, records);
   }
 
   /** Frees the partitions a member has released. Returns false if the caller must retry later. */
@@ -167,7 +190,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
 
   /** Extends a member's session, and calls `respond` once this broker's leadership is confirmed. */
   heartbeat(group: string, memberId: string, respond?: () => void): void {
-    this.#sessions.touch(group, memberId, this.#options.clock.now());
+    this.#sessions.touch(group, memberId);
     if (respond !== undefined) this.writer.confirmLeadership((error) => error ?? respond());
   }
 
@@ -217,7 +240,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       return entry;
     });
     const members = found.flatMap((entry) => ('code' in entry ? [] : entry.memberId));
-    if (state.classic !== undefined) this.classic.remove(group, members, 'member-left');
+    if (state.classic !== undefined) this.#classicGroups.remove(group, members, 'member-left');
     else if (members.length > 0) {
       this.#log('member-left', state, members);
       for (const memberId of members)
@@ -229,7 +252,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   disconnected(group: string, memberId: string, connection: MemberConnection): void {
-    this.#sessions.disconnect(group, memberId, connection, this.#options.clock.now());
+    this.#sessions.disconnect(group, memberId, connection);
   }
 
   /** The IP address that a member connects from. Empty while it is disconnected. */
@@ -242,9 +265,11 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.checkReady();
     this.#sessions.checkInOrder(group, commit);
     this.writer.checkWritable();
-    const decision = decideCommit(this.state.get(group) ?? emptyGroup(group), commit);
+    const state = this.state.get(group) ?? emptyGroup(group);
+    const decision = decideCommit(state, commit);
     if (decision.records.length > 0) this.#checkGroupLimit(group);
-    if (decision.records.length > 0) this.classic.touch(group, commit.memberId);
+    const isClassic = state.classic ?? state.members.get(commit.memberId)?.polling?.classic;
+    if (decision.records.length > 0 && isClassic) this.#sessions.touch(group, commit.memberId);
     await this.writeAndWait(decision.records);
     return decision.errors;
   }
@@ -317,20 +342,14 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
 
   /** Expires sessions and runs deferred rebalances. */
   tick(): void {
-    for (const [group, members] of this.#sessions.expired(this.state, this.#options.clock.now())) {
+    this.#classicGroups.touchWaiting();
+    for (const [group, members] of this.#sessions.expired()) {
       const state = this.state.get(group);
-      if (state === undefined || !this.writer.isWritable) continue;
-      this.#log('member-expired', state, members);
-      const error = new HighwaterError(
-        'UNKNOWN_MEMBER',
-        "the member's session timed out; rejoin the group",
-      );
-      for (const memberId of members) this.#sessions.remove(group, memberId)?.end(error);
-      this.#removeMembers(state, members);
+      if (state !== undefined && this.writer.isWritable) this.#expire(state, members);
     }
     this.#runPendingRebalances();
-    this.classic.tick();
-    this.share.tick();
+    this.#classicGroups.tick();
+    this.#sessions.storeWaits();
   }
 
   expireOffsets(times: ExpiryClock): void {
@@ -358,17 +377,14 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   protected onLoaded(): void {
-    const nowMs = this.#options.clock.now();
-    for (const { group, members } of this.state.values())
-      for (const memberId of members.keys()) this.#sessions.expect(group, memberId, nowMs);
-    this.classic.onLoaded();
-    this.share.onLoaded();
+    this.#sessions.onLoaded();
+    this.#classicGroups.onLoaded();
     this.topicsChanged();
   }
 
   protected onClosed(error: HighwaterError): void {
     this.#sessions.close(error);
-    this.classic.close(error);
+    this.#classicGroups.close(error);
   }
 
   #open(group: string): GroupState {
@@ -376,22 +392,62 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     return this.state.get(group) ?? emptyGroup(group);
   }
 
+  #expire(state: GroupState, members: readonly string[]): void {
+    const { group } = state;
+    if (groupType(state) === 'share') return this.share.expire(state, members);
+    if (groupType(state) === 'classic')
+      return this.#classicGroups.remove(group, members, 'member-expired');
+    this.#log('member-expired', state, members);
+    const error = new HighwaterError(
+      'UNKNOWN_MEMBER',
+      "the member's session timed out; rejoin the group",
+    );
+    for (const memberId of members) this.#sessions.remove(group, memberId)?.end(error);
+    this.#removeMembers(state, members);
+  }
+
+  /** Adds or updates a polling member. */
+  #admit(current: GroupState, request: JoinRequest): Rejection | undefined {
+    const { group } = current;
+    const upgrade = decideUpgrade(current, this.#catalog(group));
+    // To Kafka's clients, a group that cannot be upgraded is not a consumer group.
+    if (upgrade.kind === 'rejected') return { ...upgrade, code: 'UNKNOWN_GROUP' };
+    const { state } = upgrade;
+    const deferRebalance = this.#shouldDeferRebalance(group);
+    const join = decideJoin(state, request, this.#catalog(group), { deferRebalance });
+    if (join.kind === 'rejected') return join;
+    if (join.records.length === 0) return undefined;
+    this.#checkGroupLimit(group);
+    this.writer.checkWritable();
+    if (!state.members.has(request.memberId)) this.#log('member-joined', state, [request.memberId]);
+    if (deferRebalance) this.#deferRebalance(state);
+    this.#sessions.expect(group, request.memberId);
+    this.#applyJoin(upgrade, join.records);
+    return undefined;
+  }
+
+  #applyJoin(upgrade: Upgrade, records: readonly GroupRecord[]): void {
+    const { group } = upgrade.state;
+    this.#classicGroups.upgrade(group, upgrade);
+    this.#apply(group, records);
+    // Replacing a static member computes no targets, but the classic assignment may be unfinished.
+    if (upgrade.records.length > 0) this.#pendingRebalances.add(group);
+  }
+
+  #downgradeIfClassic(group: string): void {
+    const state = this.state.get(group);
+    const decision = state && decideDowngrade(state, this.#catalog(group));
+    if (decision === undefined || decision.records.length === 0) return;
+    if (this.writer.isWritable) this.#classicGroups.downgrade(group, decision);
+    else this.#pendingRebalances.add(group);
+  }
+
   #updatePollingMember(state: GroupState, poll: Poll): Rejection | undefined {
     const { group } = state;
-    const nowMs = this.#options.clock.now();
-    this.#sessions.touch(group, poll.memberId, nowMs);
-    const request = pollAsJoin(state, poll);
-    const deferRebalance = this.#shouldDeferRebalance(group);
-    const join = request && decideJoin(state, request, this.#catalog(group), { deferRebalance });
-    if (join?.kind === 'rejected') return join;
-    if (join !== undefined && join.records.length > 0) {
-      this.#checkGroupLimit(group);
-      this.writer.checkWritable();
-      if (!state.members.has(poll.memberId)) this.#log('member-joined', state, [poll.memberId]);
-      if (deferRebalance) this.#deferRebalance(state);
-      this.#sessions.expect(group, poll.memberId, nowMs);
-      this.#apply(group, join.records);
-    }
+    this.#sessions.touch(group, poll.memberId);
+    const request = pollAsJoin(state, poll, this.#settings(group));
+    const rejection = request && this.#admit(state, request);
+    if (rejection !== undefined) return rejection;
     const { records } = decideProgress(this.state.get(group) ?? state, poll);
     if (records.length > 0) this.writer.checkWritable();
     this.#apply(group, records);
@@ -402,10 +458,12 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const member = this.state.get(group)?.members.get(poll.memberId);
     const left = { epoch: poll.epoch, intervalMs: 0, assigned: undefined };
     if (member?.polling === undefined) return left;
-    const { epoch, intervalMs, assigned, releaseWithinMs } = pollStatus(member, member.polling);
-    const deadlineMs =
-      releaseWithinMs === undefined ? undefined : this.#options.clock.now() + releaseWithinMs;
-    this.#sessions.awaitRelease(group, poll.memberId, deadlineMs);
+    const { epoch, intervalMs, assigned, releaseWithinMs } = pollStatus(
+      member,
+      member.polling,
+      this.#settings(group),
+    );
+    this.#sessions.awaitRelease(group, poll.memberId, releaseWithinMs);
     if (poll.epoch < pollEpochs.join) return left;
     // A client that has lost a response lists its partitions in its next heartbeat.
     const isKnown = this.#delivered.has(member) && poll.epoch === epoch && poll.owned === undefined;
@@ -427,6 +485,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     for (const group of [...this.#pendingRebalances]) {
       if (!this.writer.isWritable) return;
       this.#pendingRebalances.delete(group);
+      this.#downgradeIfClassic(group);
       const state = this.state.get(group) ?? emptyGroup(group);
       this.#apply(group, decideRebalance(state, this.#catalog(group)).records);
     }
@@ -459,6 +518,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       for (const send of senders) send(error);
       done?.(error);
     });
+    this.#downgradeIfClassic(group);
   }
 
   /**
@@ -485,6 +545,10 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       `cannot create group ${JSON.stringify(group)}: its __groups partition would hold ${groups} groups; expected at most ${maxGroups}. Delete unused groups.`,
       { details: { groups, to: maxGroups } },
     );
+  }
+
+  #settings(group: string): GroupSettings {
+    return readGroupSettings(this.#options.image().groupConfigs.get(group));
   }
 
   #findIfReady(group: string): GroupState | undefined {

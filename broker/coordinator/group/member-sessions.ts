@@ -3,9 +3,22 @@
  * member, and a member's newer connection replaces its older one.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { GroupState, PartitionKey } from './core/group-state.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { ShardWriter } from '../runtime/shard-writer.ts';
+import {
+  currentMembers,
+  type GroupRecord,
+  type GroupState,
+  type PartitionKey,
+} from './core/group-state.ts';
 import type { Commit } from './core/offsets.ts';
-import { expiredMembers, type Session } from './core/sessions.ts';
+import {
+  currentWait,
+  expiredMembers,
+  inheritSession,
+  isWaitDue,
+  type Session,
+} from './core/sessions.ts';
 
 /** The coordinator's channel to one member. */
 export interface MemberConnection {
@@ -15,6 +28,13 @@ export interface MemberConnection {
   assign(generation: number, partitions: ReadonlyMap<PartitionKey, number>): void;
   /** Closes the channel. No error means that the member's leave was committed. */
   end(error: HighwaterError | undefined): void;
+}
+
+interface SessionHost {
+  readonly groups: ReadonlyMap<string, GroupState>;
+  readonly clock: Clock;
+  readonly writer: Pick<ShardWriter<GroupRecord>, 'isWritable' | 'isBusy'>;
+  write(record: GroupRecord): void;
 }
 
 interface MemberSession extends Session {
@@ -29,14 +49,30 @@ const stallMs = 1_000;
 const expiredMs = Number.NEGATIVE_INFINITY;
 
 export class MemberSessions {
+  readonly #host: SessionHost;
   readonly #groups = new Map<string, Map<string, MemberSession>>();
   #lastTickMs: number | undefined;
 
-  connect(group: string, memberId: string, connection: MemberConnection, nowMs: number): void {
-    const session = this.#getOrCreate(group, memberId, nowMs);
+  constructor(host: SessionHost) {
+    this.#host = host;
+  }
+
+  /** Starts the sessions of the members in the log, where earlier coordinators left them. */
+  onLoaded(): void {
+    const nowMs = this.#host.clock.now();
+    for (const state of this.#host.groups.values())
+      for (const memberId of currentMembers(state).keys())
+        Object.assign(
+          this.#getOrCreate(state.group, memberId),
+          inheritSession(state.waits.get(memberId), nowMs),
+        );
+  }
+
+  connect(group: string, memberId: string, connection: MemberConnection): void {
+    const session = this.#getOrCreate(group, memberId);
     const previous = session.connection;
     session.connection = connection;
-    session.lastSeenMs = nowMs;
+    this.#markSeen(group, memberId, session);
     session.disconnectedMs = undefined;
     if (previous !== connection)
       previous?.end(
@@ -47,25 +83,30 @@ export class MemberSessions {
       );
   }
 
-  /** Starts a session for a member without a stream: a Kafka member, or one loaded from the log. */
-  expect(group: string, memberId: string, nowMs: number): void {
-    this.#getOrCreate(group, memberId, nowMs);
+  /** Starts a session for a member that has no stream. */
+  expect(group: string, memberId: string): void {
+    this.#getOrCreate(group, memberId);
   }
 
   /**
    * Extends the session, unless the member has left and is just heartbeating until its stream ends.
    */
-  touch(group: string, memberId: string, nowMs: number): void {
+  touch(group: string, memberId: string): void {
     const session = this.#groups.get(group)?.get(memberId);
-    if (session !== undefined && session.lastSeenMs !== expiredMs) session.lastSeenMs = nowMs;
+    if (session !== undefined && session.lastSeenMs !== expiredMs)
+      this.#markSeen(group, memberId, session);
   }
 
-  /** Sets the deadline for releasing revoked partitions, unless one is running. Undefined clears it. */
-  awaitRelease(group: string, memberId: string, deadlineMs: number | undefined): void {
+  /** Starts the timeout for rejoining or releasing partitions, unless it is running. Undefined stops it. */
+  awaitRelease(group: string, memberId: string, timeoutMs: number | undefined): void {
     const session = this.#groups.get(group)?.get(memberId);
     if (session === undefined) return;
-    session.releaseByMs =
-      deadlineMs === undefined ? undefined : (session.releaseByMs ?? deadlineMs);
+    const { inherited, release } = session;
+    const sinceMs = release?.sinceMs ?? this.#host.clock.now() - (inherited?.lateMs ?? 0);
+    session.release = timeoutMs === undefined ? undefined : { sinceMs, timeoutMs };
+    if (timeoutMs !== undefined || inherited?.lateMs === undefined) return;
+    inherited.lateMs = undefined;
+    this.#storeWait(group, memberId, session);
   }
 
   /**
@@ -82,17 +123,17 @@ export class MemberSessions {
   }
 
   /** Records that a connection closed. Ignored if the member already has a newer one. */
-  disconnect(group: string, memberId: string, connection: MemberConnection, nowMs: number): void {
+  disconnect(group: string, memberId: string, connection: MemberConnection): void {
     const session = this.#groups.get(group)?.get(memberId);
     if (session?.connection !== connection) return;
     session.connection = undefined;
-    session.disconnectedMs = nowMs;
+    session.disconnectedMs = this.#host.clock.now();
   }
 
-  /** Whether the member has never connected to this coordinator. */
+  /** Whether the member was loaded from the log and has not reached this coordinator. */
   isAwaited(group: string, memberId: string): boolean {
     const session = this.#groups.get(group)?.get(memberId);
-    return session?.connection === undefined && session?.disconnectedMs === undefined;
+    return session?.inherited?.isSilent === true;
   }
 
   connectionOf(group: string, memberId: string): MemberConnection | undefined {
@@ -105,17 +146,20 @@ export class MemberSessions {
     if (session !== undefined) session.lastSeenMs = expiredMs;
   }
 
-  /** Forgets the member and returns its connection, which the caller must end. */
+  /** Forgets a member whose removal is about to be written. The caller must end its connection. */
   remove(group: string, memberId: string): MemberConnection | undefined {
     const members = this.#groups.get(group);
     const connection = members?.get(memberId)?.connection;
+    this.#removeWait(group, memberId);
     members?.delete(memberId);
     if (members?.size === 0) this.#groups.delete(group);
     return connection;
   }
 
   /** Returns the expired members by group. Time that this process spent stalled does not count. */
-  expired(groups: ReadonlyMap<string, GroupState>, nowMs: number): Map<string, string[]> {
+  expired(): Map<string, string[]> {
+    const { groups, clock } = this.#host;
+    const nowMs = clock.now();
     const gapMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs;
     this.#lastTickMs = nowMs;
     const expired = new Map<string, string[]>();
@@ -128,6 +172,15 @@ export class MemberSessions {
     return expired;
   }
 
+  /** Stores how long inherited members have kept this coordinator waiting. Call it after `expired`. */
+  storeWaits(): void {
+    const { clock, writer } = this.#host;
+    const nowMs = clock.now();
+    for (const [group, members] of this.#groups)
+      for (const [memberId, session] of members)
+        if (isWaitDue(session, nowMs) && !writer.isBusy) this.#storeWait(group, memberId, session);
+  }
+
   /** Ends every stream. */
   close(error: HighwaterError): void {
     const sessions = Array.from(this.#groups.values(), (members) => [...members.values()]).flat();
@@ -135,7 +188,28 @@ export class MemberSessions {
     for (const { connection } of sessions) connection?.end(error);
   }
 
-  #getOrCreate(group: string, memberId: string, nowMs: number): MemberSession {
+  #markSeen(group: string, memberId: string, session: Session): void {
+    session.lastSeenMs = this.#host.clock.now();
+    if (session.inherited?.isSilent !== true) return;
+    session.inherited.isSilent = false;
+    this.#storeWait(group, memberId, session);
+  }
+
+  #storeWait(group: string, memberId: string, session: Session): void {
+    const host = this.#host;
+    const wait = currentWait(session, host.clock.now());
+    if (session.inherited === undefined || !host.writer.isWritable) return;
+    session.inherited.storedMs = host.clock.now();
+    if (wait === undefined) this.#removeWait(group, memberId);
+    else host.write({ kind: 'wait', group, memberId, wait });
+  }
+
+  #removeWait(group: string, memberId: string): void {
+    if (this.#host.groups.get(group)?.waits.has(memberId))
+      this.#host.write({ kind: 'wait-removed', group, memberId });
+  }
+
+  #getOrCreate(group: string, memberId: string): MemberSession {
     let members = this.#groups.get(group);
     if (members === undefined) {
       members = new Map();
@@ -144,7 +218,7 @@ export class MemberSessions {
     let session = members.get(memberId);
     if (session === undefined) {
       session = {
-        lastSeenMs: nowMs,
+        lastSeenMs: this.#host.clock.now(),
         disconnectedMs: undefined,
         connection: undefined,
         sequence: 0,
@@ -158,5 +232,5 @@ export class MemberSessions {
 function extendSession(session: MemberSession, gapMs: number): void {
   session.lastSeenMs += gapMs;
   if (session.disconnectedMs !== undefined) session.disconnectedMs += gapMs;
-  if (session.releaseByMs !== undefined) session.releaseByMs += gapMs;
+  if (session.release !== undefined) session.release.sinceMs += gapMs;
 }

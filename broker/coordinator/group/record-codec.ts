@@ -6,6 +6,7 @@
  * | --- | --- |
  * | `["g", group]` | head |
  * | `["m", group, member]` | member, of any protocol |
+ * | `["w", group, member]` | how long coordinators have waited for the member |
  * | `["o", group, topic id, partition]` | committed offset |
  * | `["p", group, topic id, partition, producer id]` | offset in an unfinished transaction |
  */
@@ -59,6 +60,13 @@ export function encodeGroupRecord(record: GroupRecord): StoredRecord {
         kind: 'shareMember',
         value: record.member,
       });
+    case 'wait':
+      return encodeValue(['w', record.group, record.memberId], {
+        kind: 'wait',
+        value: record.wait,
+      });
+    case 'wait-removed':
+      return encodeTombstone(['w', record.group, record.memberId]);
     case 'member-removed':
       return encodeTombstone(['m', record.group, record.memberId]);
     case 'offset':
@@ -107,6 +115,9 @@ export function decodeGroupRecord(
     case 'member':
       if (kind !== 'm' || name === undefined) return undefined;
       return { kind: 'member', group, member: toMember(name, body.value) };
+    case 'wait':
+      if (kind !== 'w' || name === undefined) return undefined;
+      return { kind: 'wait', group, memberId: name, wait: body.value };
     case 'pendingOffset':
       return decodePendingOffset(parts, body.value);
     case 'offset': {
@@ -169,6 +180,7 @@ function decodeTombstone([kind, group, name, partition, producer = '']: readonly
   if (group === undefined) return undefined;
   if (kind === 'g') return { kind: 'head-removed', group };
   if (name === undefined) return undefined;
+  if (kind === 'w') return { kind: 'wait-removed', group, memberId: name };
   if (kind === 'm') return { kind: 'member-removed', group, memberId: name };
   const id = parsePartition(name, partition);
   if (

@@ -1,7 +1,6 @@
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { GroupRecord, GroupState, ShareMember } from './core/group-state.ts';
-import { toError } from './core/membership.ts';
 import {
   decideShareHeartbeat,
   rankSubscribers,
@@ -10,7 +9,6 @@ import {
   sharedPartitions,
 } from './core/share.ts';
 import type { GroupHost } from './group-host.ts';
-import { MemberSessions } from './member-sessions.ts';
 
 /** A share group's member with its partitions. */
 export interface AssignedShareMember extends ShareMember {
@@ -28,7 +26,6 @@ export interface AssignedShareMember extends ShareMember {
 export class ShareGroups {
   readonly #host: GroupHost;
   readonly #image: () => MetadataImage;
-  readonly #sessions = new MemberSessions();
   /** Cached until the group changes, so that a heartbeat does not visit every member. */
   readonly #ranks = new Map<string, SubscriberRanks>();
 
@@ -45,17 +42,14 @@ export class ShareGroups {
     const host = this.#host;
     const { memberId } = heartbeat;
     const state = host.open(group);
-    this.#sessions.touch(group, memberId, host.clock.now());
+    host.sessions.touch(group, memberId);
     const decision = decideShareHeartbeat(state, heartbeat);
-    if (decision.kind === 'rejected') {
-      await host.committed();
-      throw toError(decision);
-    }
+    if (decision.kind === 'rejected') return host.reject(decision);
     if (decision.records.length > 0) {
       host.checkGroupLimit(group);
       host.writer.checkWritable();
       if (!state.shareMembers.has(memberId)) host.log('member-joined', state, [memberId]);
-      this.#sessions.expect(group, memberId, host.clock.now());
+      host.sessions.expect(group, memberId);
       this.#write(group, decision.records);
     }
     const assigned = this.#assignment(host.groups.get(group) ?? state, memberId);
@@ -85,20 +79,9 @@ export class ShareGroups {
     return members;
   }
 
-  /** Expires sessions. */
-  tick(): void {
-    const { groups, clock, writer } = this.#host;
-    for (const [group, members] of this.#sessions.expired(groups, clock.now())) {
-      const state = groups.get(group);
-      if (state !== undefined && writer.isWritable) this.#remove(state, members, 'member-expired');
-    }
-  }
-
-  /** Restarts every session with its full timeout. */
-  onLoaded(): void {
-    for (const { group, shareMembers } of this.#host.groups.values())
-      for (const memberId of shareMembers.keys())
-        this.#sessions.expect(group, memberId, this.#host.clock.now());
+  /** Removes members whose sessions have timed out. The caller has checked that the log is writable. */
+  expire(state: GroupState, members: readonly string[]): void {
+    this.#remove(state, members, 'member-expired');
   }
 
   #assignment(
@@ -127,7 +110,7 @@ export class ShareGroups {
   ): void {
     const { group } = state;
     this.#host.log(event, state, members);
-    for (const memberId of members) this.#sessions.remove(group, memberId);
+    for (const memberId of members) this.#host.sessions.remove(group, memberId);
     this.#write(
       group,
       members.map((memberId) => ({ kind: 'member-removed', group, memberId })),

@@ -39,6 +39,7 @@ export function topicCatalog(
     return matched.filter(({ name }) => acls?.allows(subject, 'describe', 'topic', name));
   };
   return {
+    nameOf: (topicId) => image.topics.get(topicId)?.name,
     isPending: (subscription) => match(subscription) === undefined,
     resolve(subscription) {
       const key = JSON.stringify(subscription);

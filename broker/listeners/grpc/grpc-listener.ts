@@ -67,6 +67,7 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   registerChange('alterTopic', adminService.alterTopic);
   registerChange('addPartitions', adminService.addPartitions);
   registerChange('alterBroker', adminService.alterBroker);
+  registerChange('alterGroup', adminService.alterGroup);
   registerChange('drainBroker', adminService.drainBroker);
   registerChange('removeBroker', adminService.removeBroker);
   registerChange('electLeader', adminService.electLeader);
@@ -90,6 +91,9 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   router.unary(adminService.restoreRecords, (context, request) =>
     admin.restoreRecords(context, request).then(() => ({})),
   );
+  router.unary(adminService.describeGroupConfig, async (context, { group }) => ({
+    config: await admin.groupConfig(context, group),
+  }));
   router.unary(adminService.describeTopic, (context, { name }) =>
     admin.describeTopic(context, name),
   );

@@ -31,7 +31,7 @@ type Overview = Omit<GroupSummary, 'members'>;
 
 /** Before this version, DescribeGroups reports a missing group as dead, without an error. */
 const firstNotFoundVersion = 6;
-const consumerMemberType = 1;
+const memberTypes = { classic: 0, consumer: 1, native: 1 };
 const consumerStates = { empty: 'Empty', reconciling: 'Reconciling', stable: 'Stable' };
 
 export function registerGroupAdmin(
@@ -172,7 +172,7 @@ function toConsumerGroup(roster: GroupRoster): ConsumerGroup {
       subscribedTopicRegex: member.subscription.pattern || null,
       assignment: toAssignment(member.owned),
       targetAssignment: toAssignment(member.assigned),
-      memberType: consumerMemberType,
+      memberType: memberTypes[member.protocol],
     })),
   };
 }

@@ -44,6 +44,17 @@ interface GroupQuery {
 }
 
 const firstBatchedFetchVersion = 8;
+const firstMemberFetchVersion = 9;
+/**
+ * The offset of an unstable partition, which librdkafka reads as "fetch the committed offset". If its
+ * assignment changed during the request, it would take -1 to mean none, and reset its position.
+ */
+const unstableOffset = -1_000;
+const coordinatorErrors = new Set<number>([
+  kafkaErrors.NOT_COORDINATOR,
+  kafkaErrors.COORDINATOR_NOT_AVAILABLE,
+  kafkaErrors.COORDINATOR_LOAD_IN_PROGRESS,
+]);
 
 export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi): void {
   router.register(offsetCommitApi, {
@@ -70,12 +81,14 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
         context,
         queries.keys(),
         (groupId) => fetchGroup(groups, context, queryOf(groupId), request.requireStable),
-        (groupId, error) => failedGroup(queryOf(groupId), error),
+        (groupId, error) => failedGroup(queryOf(groupId), error, knowsUnstable(request, context)),
       );
       return { ...results[0], groups: results };
     },
     fail(error, request, context) {
-      const results = queriesOf(request, context).map((query) => failedGroup(query, error));
+      const results = queriesOf(request, context).map((query) =>
+        failedGroup(query, error, knowsUnstable(request, context)),
+      );
       return { ...results[0], groups: results };
     },
   });
@@ -235,24 +248,48 @@ async function fetchGroup(
   return { groupId, topics };
 }
 
-/** Version 1 has no error code for the group, so each partition carries it too. */
-function failedGroup({ groupId, topics }: GroupQuery, error: HighwaterError): FetchedGroup {
+/** Whether the client can be expected to handle UNSTABLE_OFFSET_COMMIT. */
+function knowsUnstable(
+  { requireStable }: RequestOf<typeof offsetFetchApi>,
+  { version }: KafkaContext,
+): boolean {
+  return requireStable || version >= firstMemberFetchVersion;
+}
+
+/**
+ * Reports an error for the group and for each partition, because version 1 has only the latter.
+ *
+ * After a coordinator error, librdkafka finds the new coordinator but never asks it, so the member
+ * would not read these partitions. It does ask again if a partition is unstable. Other clients stop
+ * at the group's error.
+ */
+function failedGroup(
+  { groupId, topics }: GroupQuery,
+  error: HighwaterError,
+  mayBeUnstable: boolean,
+): FetchedGroup {
   const { errorCode } = groupError(error);
+  const partitionCode =
+    mayBeUnstable && coordinatorErrors.has(errorCode)
+      ? kafkaErrors.UNSTABLE_OFFSET_COMMIT
+      : errorCode;
   return {
     groupId,
     errorCode,
     topics: topics?.map((topic) => ({
       ...topic,
-      partitions: topic.partitionIndexes.map((index) => fetchedPartition(index, errorCode)),
+      partitions: topic.partitionIndexes.map((index) => fetchedPartition(index, partitionCode)),
     })),
   };
 }
 
-function fetchedPartition(partitionIndex: number, errorCode: number, entry?: GroupOffset) {
+function fetchedPartition(partitionIndex: number, code: number, entry?: GroupOffset) {
+  const errorCode = entry?.isUnstable ? kafkaErrors.UNSTABLE_OFFSET_COMMIT : code;
+  const noOffset = errorCode === kafkaErrors.UNSTABLE_OFFSET_COMMIT ? unstableOffset : -1;
   return {
     partitionIndex,
-    errorCode: entry?.isUnstable ? kafkaErrors.UNSTABLE_OFFSET_COMMIT : errorCode,
-    committedOffset: entry?.position?.offset ?? -1,
+    errorCode,
+    committedOffset: entry?.position?.offset ?? noOffset,
     // The unknown epoch is 0 here, and -1 in Kafka.
     committedLeaderEpoch: entry?.position?.leaderEpoch || -1,
     metadata: entry?.metadata ?? '',

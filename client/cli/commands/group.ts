@@ -1,6 +1,7 @@
-/** `highwater group list|describe|reset|delete`. */
+/** `highwater group list|describe|config|reset|delete`. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { groupSettings } from '../../../proto/model/group-settings.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { GroupInfo, GroupReset, GroupSummaryInfo } from '../../admin/group-admin.ts';
 import { ignoreUnavailable } from '../../admin/statistics.ts';
@@ -16,6 +17,7 @@ import {
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import { plural } from '../output.ts';
+import { parseSettingChanges, resetSettingOption } from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 
 /** How long `group list` spends on measuring lag. */
@@ -60,7 +62,7 @@ export const groupDescribeCommand: Command = {
       );
       if (context.has('members'))
         context.output.rows(
-          ['memberId', 'instanceId', 'clientId', 'clientHost', 'owned', 'assigned'],
+          ['memberId', 'instanceId', 'clientId', 'clientHost', 'protocol', 'owned', 'assigned'],
           memberRows(group),
         );
       else
@@ -79,6 +81,43 @@ export const groupDescribeCommand: Command = {
         );
       return exitCodes.ok;
     }),
+};
+
+export const groupConfigCommand: Command = {
+  positionals: ['<group>'],
+  options: [
+    {
+      name: 'config',
+      short: 'c',
+      value: 'NAME=VALUE',
+      description: 'Set a group setting. Accepts durations such as 10s. Repeatable.',
+      repeated: true,
+    },
+    resetSettingOption,
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater group config billing',
+    'highwater group config billing --config consumer.session.timeout.ms=10s',
+  ],
+  run(context) {
+    const [group = ''] = context.positionals;
+    const changes = parseSettingChanges(context, groupSettings);
+    return withClient(context, async ({ groups }) => {
+      const options = { signal: context.signal };
+      if (Object.keys(changes).length > 0) await groups.alter(group, changes, options);
+      const settings = await groups.config(group, options);
+      context.output.rows(
+        ['setting', 'value', 'source'],
+        settings.map(({ name, value, isDefault }) => ({
+          setting: name,
+          value,
+          source: isDefault ? 'default' : 'group',
+        })),
+      );
+      return exitCodes.ok;
+    });
+  },
 };
 
 /** The options of `group reset` and `queue reset`. */
@@ -195,14 +234,17 @@ async function totalLags(
 }
 
 function memberRows({ members }: GroupInfo) {
-  return members.map(({ memberId, instanceId, clientId, clientHost, owned, assigned }) => ({
-    memberId,
-    instanceId,
-    clientId,
-    clientHost,
-    owned: owned.join(' '),
-    assigned: assigned.join(' '),
-  }));
+  return members.map(
+    ({ memberId, instanceId, clientId, clientHost, protocol, owned, assigned }) => ({
+      memberId,
+      instanceId,
+      clientId,
+      clientHost,
+      protocol,
+      owned: owned.join(' '),
+      assigned: assigned.join(' '),
+    }),
+  );
 }
 
 function lagRows({ partitions }: GroupInfo) {

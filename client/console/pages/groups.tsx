@@ -36,6 +36,7 @@ const groupColumns: readonly Column<GroupView>[] = [
 
 const memberColumns: readonly Column<GroupView['members'][number]>[] = [
   { title: 'Client ID', cell: ({ clientId }) => clientId || '–' },
+  { title: 'Protocol', cell: ({ protocol }) => protocol },
   { title: 'Host', cell: ({ clientHost }) => clientHost || '–' },
   { title: 'Member', cell: ({ memberId }) => <code>{memberId}</code> },
   { title: 'Partitions', cell: ({ owned }) => <p class="prose">{abbreviate(owned)}</p> },

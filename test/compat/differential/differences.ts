@@ -140,6 +140,38 @@ const groups: Difference[] = [
     reason: 'These members share their groups with native ones.',
   },
   {
+    kafka: "Each new coordinator restarts every member's timeouts.",
+    highwater: 'Only the first one does.',
+    reason: 'A dead member is removed even if the coordinator keeps moving.',
+  },
+  {
+    kafka:
+      'KIP-848 members send a heartbeat every 5 s, and `consumer.session.timeout.ms` can be 45 to 60 s, by default.',
+    highwater:
+      'They send one every second, and the [settings](configuration.md#consumer-group) have wider ranges.',
+    reason: 'Partitions move sooner.',
+  },
+  {
+    kafka: 'A live classic group cannot move to KIP-848 if an assignment has user data.',
+    highwater:
+      'It [can](../client/change-group-protocol.md) if it uses a standard assignor, but not if a partition has several owners.',
+    reason: "librdkafka's `cooperative-sticky` sends data that no member reads.",
+  },
+  {
+    kafka:
+      'A classic member of a KIP-848 group rejoins at every rebalance, and may commit the partitions that it kept with an older generation.',
+    highwater:
+      'It rejoins when its own partitions change, and must state the generation of its latest join.',
+    reason:
+      'An eager member reads its partitions again after a join, so an older commit could repeat output.',
+  },
+  {
+    kafka:
+      'A group becomes classic as its last KIP-848 member leaves. Members that are behind get `ILLEGAL_GENERATION`.',
+    highwater: 'It first lets classic members finish releasing partitions, and fences none.',
+    reason: 'A fenced member cannot commit what it has processed.',
+  },
+  {
     kafka: "Records a member's rack.",
     highwater: 'Does not.',
     reason: 'No assignor uses it.',
@@ -200,6 +232,14 @@ const offsets: Difference[] = [
       tags: ['blank group'],
       highwater: ['GROUP_ID_NOT_FOUND', 'Dead', undefined],
     }),
+  },
+  {
+    kafka:
+      'An OffsetFetch that fails with a coordinator error lists no partitions. An unstable partition has offset -1.',
+    highwater:
+      'It lists them too, as `UNSTABLE_OFFSET_COMMIT` for newer clients. An unstable partition has offset -1000.',
+    reason:
+      'librdkafka then asks again. Otherwise it would never read the partition, or could reset its position.',
   },
   {
     kafka: 'Stores a negative offset.',

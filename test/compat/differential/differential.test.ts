@@ -9,6 +9,7 @@ import { Java, skipWithout } from '../toolchains.ts';
 import { type Addresses, Comparison } from './comparison.ts';
 import { classicGroups } from './families/classic-groups.ts';
 import { consumerGroups } from './families/consumer-groups.ts';
+import { mixedGroups } from './families/mixed-groups.ts';
 import { offsets } from './families/offsets.ts';
 import { shareGroups } from './families/share-groups.ts';
 import { transactionFamilies } from './families/transactions.ts';
@@ -18,6 +19,7 @@ const allFamilies: readonly Family[] = [
   offsets,
   classicGroups,
   consumerGroups,
+  mixedGroups,
   ...transactionFamilies,
   shareGroups,
 ];

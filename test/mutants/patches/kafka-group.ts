@@ -2,6 +2,7 @@
 import type { Mutant } from '../patch.ts';
 
 const classic = 'broker/coordinator/group/core/classic.ts';
+const migration = 'broker/coordinator/group/core/migration.ts';
 
 export const kafkaGroupMutants: readonly Mutant[] = [
   {
@@ -67,6 +68,102 @@ export const kafkaGroupMutants: readonly Mutant[] = [
         file: 'broker/coordinator/group/group-shard.ts',
         find: 'commit.memberId); await this.writeAndWait(decision.records);',
         replace: 'commit.memberId); this.write(decision.records, () => undefined);',
+      },
+    ],
+  },
+  {
+    name: 'group-migration/forget-unreleased',
+    rule: 'S47',
+    breaks: 'An upgrade frees partitions that a cooperative member has yet to release.',
+    patches: [
+      {
+        file: migration,
+        find: 'claim(taken, toKeys(reportedPartitions(member), catalog))',
+        replace: '[]',
+      },
+    ],
+  },
+  {
+    name: 'group-migration/forget-assignment',
+    rule: 'S47',
+    breaks: "An upgrade frees the classic members' partitions.",
+    patches: [
+      {
+        file: migration,
+        find: 'held.set(key, { assignedGeneration: epoch, revoked: undefined });',
+        replace: '{}',
+      },
+    ],
+  },
+  {
+    name: 'group-migration/release-while-owned',
+    rule: 'S47',
+    breaks: 'A join releases partitions that its cooperative member still owns.',
+    patches: [{ file: migration, find: '!owned.has(key)', replace: 'true' }],
+  },
+  {
+    name: 'group-migration/trust-first-assignment',
+    rule: 'S47',
+    breaks: 'The first leader after a downgrade hands out partitions that are still owned.',
+    patches: [{ file: classic, find: 'owners.size > 0', replace: 'false' }],
+  },
+  {
+    name: 'group-migration/accept-old-generation',
+    rule: 'S45',
+    breaks: 'A classic member of a mixed group commits a partition that it has released.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/offsets.ts',
+        find: 'checkGeneration(polling.epoch, commit)',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'group-migration/accept-released-partition',
+    rule: 'S45',
+    breaks: 'A member commits a partition that it released at the barrier just before an upgrade.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/offsets.ts',
+        find: '!member.held.has(partition)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'group-migration/fence-on-downgrade',
+    rule: 'S48',
+    breaks: 'A downgrade fences the members that remain.',
+    patches: [
+      {
+        file: classic,
+        find: '? downgraded.epoch : generation',
+        replace: '? generation : generation',
+      },
+    ],
+  },
+  {
+    name: 'group-session/restart-at-load',
+    rule: 'S49',
+    breaks: "Each coordinator restarts a dead member's session.",
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/sessions.ts',
+        find: 'nowMs - (wait?.silentMs ?? 0)',
+        replace: 'nowMs',
+      },
+    ],
+  },
+  {
+    name: 'group-session/keep-ended-silence',
+    rule: 'S49',
+    breaks: 'A live member is removed for a silence that it has ended.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/member-sessions.ts',
+        find: 'isSilent = false; this.#storeWait(group, memberId, session);',
+        replace: 'isSilent = false;',
       },
     ],
   },

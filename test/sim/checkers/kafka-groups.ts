@@ -1,4 +1,4 @@
-/** Checks the responses that the Kafka members of one group receive (S44 to S46). */
+/** Checks the responses that the Kafka members of one group receive (S44 to S47). */
 
 export type CommitOutcome = 'accepted' | 'rejected' | 'unknown';
 
@@ -46,6 +46,21 @@ export class KafkaGroupChecker {
   assigned(partition: string, memberId: string, epoch: number): void {
     if (epoch > (this.#owners.get(partition)?.epoch ?? 0))
       this.#owners.set(partition, { memberId, epoch });
+  }
+
+  /** A member has owned the partition without a break from epoch `from` to epoch `to`. */
+  kept(partition: string, memberId: string, from: number, to: number): void {
+    const owner = this.#owners.get(partition);
+    if (
+      owner !== undefined &&
+      owner.memberId !== memberId &&
+      owner.epoch > from &&
+      owner.epoch <= to
+    )
+      this.#fail(
+        'group-ownership',
+        `${owner.memberId} received ${partition} in ${owner.epoch}, but ${memberId} owned it from ${from} to ${to}`,
+      );
   }
 
   /** Starts a commit by a member that owned the partition in `epoch`. Returns the offset to send. */

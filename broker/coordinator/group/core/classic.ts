@@ -12,7 +12,14 @@
 
 import { copyUnpooled, totalLength } from '../../../../proto/model/buffer-retention.ts';
 import { limits } from '../../../../proto/model/limits.ts';
-import { consumerProtocolType, decodeSubscription } from './consumer-protocol.ts';
+import {
+  consumerProtocolType,
+  decodeAssignment,
+  decodeOwned,
+  decodeSubscription,
+  encodeAssignment,
+  type NamedPartitions,
+} from './consumer-protocol.ts';
 import {
   type ClassicHead,
   type ClassicMember,
@@ -30,7 +37,7 @@ import {
   rejected,
 } from './membership.ts';
 
-export interface ClassicJoin extends Omit<ClassicMember, 'assignment'> {
+export interface ClassicJoin extends Omit<ClassicMember, 'assignment' | 'downgraded'> {
   readonly protocolType: string;
   /** Whether the coordinator has just issued the member ID. Any other ID must be in the group. */
   readonly isNew: boolean;
@@ -51,6 +58,11 @@ export interface ClassicSync extends ClassicSender {
   readonly assignments: ReadonlyMap<string, Buffer>;
 }
 
+export interface HeartbeatStatus {
+  /** Set if the member must rejoin: how long it may take. */
+  readonly rejoinWithinMs: number | undefined;
+}
+
 /** The members whose request for the current phase is waiting at this coordinator. */
 type Arrived = Pick<ReadonlySet<string>, 'has'>;
 
@@ -62,7 +74,7 @@ export const rebalanceInProgress = rejected(
 const sessionTimeoutRangeMs = { min: 1_000, max: 1_800_000 };
 const maxProtocols = 32;
 /** Across all members. An assignment rewrites them all, so both together must fit in one batch. */
-const maxMetadataBytes = 4 * 1024 * 1024;
+export const maxMetadataBytes = 4 * 1024 * 1024;
 const maxAssignmentBytes = 3 * 1024 * 1024;
 /** Upper bound on the encoding overhead of a member's record, and of each protocol in it. */
 const overheadBytes = { member: 256, protocol: 16 };
@@ -83,6 +95,7 @@ export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided
   const others = [...group.classicMembers.values()].filter((other) => other !== previous);
   const rejection =
     checkGroupType(group, 'classic') ??
+    checkJoinSettings(join) ??
     checkLimits(group, join, others) ??
     checkProtocols(group, join, others);
   if (rejection !== undefined) return rejection;
@@ -90,6 +103,7 @@ export function decideClassicJoin(group: GroupState, join: ClassicJoin): Decided
     ...fields,
     instanceId: previous?.instanceId ?? join.instanceId,
     assignment: previous?.assignment ?? noBytes,
+    downgraded: isNew ? undefined : previous?.downgraded,
   };
   const head = classicHead(group);
   const records: GroupRecord[] = [];
@@ -124,15 +138,11 @@ export function decideGeneration(group: GroupState, joined: Arrived, isOverdue: 
 export function decideSync(group: GroupState, sync: ClassicSync): Decided | Rejection {
   const rejection = checkClassicSender(group, sync);
   if (rejection !== undefined) return rejection;
-  const { phase, leader, protocolType, protocol } = classicHead(group);
-  if (
-    (sync.protocolType ?? protocolType) !== protocolType ||
-    (sync.protocol ?? protocol) !== protocol
-  )
-    return rejected(
-      'INCONSISTENT_GROUP_PROTOCOL',
-      `the group uses protocol "${protocol}" of type "${protocolType}"`,
-    );
+  const { phase, leader } = classicHead(group);
+  // A join just before a downgrade was answered with the member's own choice of protocol.
+  if (sync.generation !== group.generation) return rebalanceInProgress;
+  const mismatch = checkSyncProtocol(classicHead(group), sync);
+  if (mismatch !== undefined) return mismatch;
   if (phase === 'joining') return rebalanceInProgress;
   if (phase === 'stable' || sync.memberId !== leader) return decided([]);
   const bytes = totalLength([...sync.assignments.values()]);
@@ -142,16 +152,81 @@ export function decideSync(group: GroupState, sync: ClassicSync): Decided | Reje
       `the assignments have ${bytes} bytes; expected at most ${maxAssignmentBytes}`,
     );
   const records = [headRecord(group, { phase: 'stable' })];
+  const owners = downgradedOwners(group);
   for (const member of group.classicMembers.values()) {
-    const assignment = sync.assignments.get(member.memberId) ?? noBytes;
-    if (assignment.equals(member.assignment)) continue;
+    const assignment = withholdOwned(
+      sync.assignments.get(member.memberId) ?? noBytes,
+      member,
+      owners,
+    );
+    if (assignment.equals(member.assignment) && member.downgraded === undefined) continue;
     records.push({
       kind: 'classic-member',
       group: group.group,
-      member: { ...member, assignment: copyUnpooled(assignment) },
+      member: { ...member, assignment: copyUnpooled(assignment), downgraded: undefined },
     });
   }
   return decided(records);
+}
+
+/**
+ * Who owns each `topic/partition` in a cooperative group that was just downgraded. Its members report
+ * their epochs as generations, and older assignors believe only the claims of the highest generation.
+ */
+function downgradedOwners(group: GroupState): Map<string, ClassicMember> {
+  const owners = new Map<string, ClassicMember>();
+  if (classicHead(group).protocol !== 'cooperative-sticky') return owners;
+  for (const member of group.classicMembers.values())
+    for (const { topic, partitions } of member.downgraded ? reportedPartitions(member) : [])
+      for (const partition of partitions) owners.set(`${topic}/${partition}`, member);
+  return owners;
+}
+
+/** Removes other members' partitions from an assignment. Their owners will release them and rejoin. */
+function withholdOwned(
+  assignment: Buffer,
+  member: ClassicMember,
+  owners: ReadonlyMap<string, ClassicMember>,
+): Buffer {
+  const topics = owners.size > 0 ? decodeAssignment(assignment) : undefined;
+  // A name with invalid UTF-8 would grow when it is encoded again.
+  if (topics === undefined || topics.some(({ topic }) => topic.includes('\ufffd')))
+    return assignment;
+  return encodeAssignment(
+    topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.filter(
+        (index) => (owners.get(`${topic}/${index}`) ?? member) === member,
+      ),
+    })),
+  );
+}
+
+export function checkSyncProtocol(
+  { protocolType, protocol }: Pick<ClassicHead, 'protocolType' | 'protocol'>,
+  sync: Partial<ClassicSync>,
+): Rejection | undefined {
+  if (
+    (sync.protocolType ?? protocolType) === protocolType &&
+    (sync.protocol ?? protocol) === protocol
+  )
+    return undefined;
+  return rejected(
+    'INCONSISTENT_GROUP_PROTOCOL',
+    `the group uses protocol "${protocol}" of type "${protocolType}"`,
+  );
+}
+
+/** Every member must rejoin during a rebalance. A static one is not removed for being late. */
+export function heartbeatStatus(
+  group: GroupState,
+  sender: ClassicSender,
+): HeartbeatStatus | Rejection {
+  const rejection = checkClassicSender(group, sender);
+  if (rejection !== undefined) return rejection;
+  if (classicHead(group).phase !== 'joining') return { rejoinWithinMs: undefined };
+  const isStatic = group.classicMembers.get(sender.memberId)?.instanceId !== '';
+  return { rejoinWithinMs: isStatic ? Number.POSITIVE_INFINITY : phaseTimeoutMs(group) };
 }
 
 /** Removes members that left or timed out. The others must rejoin. */
@@ -182,6 +257,8 @@ export function addedBytes(
   for (const record of records) {
     if (record.kind === 'member-removed')
       bytes -= storedBytes(group, classicMembers.get(record.memberId));
+    if (record.kind === 'member')
+      bytes -= storedBytes(group, classicMembers.get(record.member.memberId));
     if (record.kind === 'classic-member')
       bytes +=
         storedBytes(group, record.member) -
@@ -229,11 +306,19 @@ export function checkClassicSender(
   sender: ClassicSender,
 ): Rejection | undefined {
   const member = identify(group.classicMembers, sender);
-  if ('code' in member) return member;
-  if (sender.generation === group.generation) return undefined;
+  return 'code' in member ? member : checkGeneration(generationOf(group, member), sender);
+}
+
+/** The generation that a member's requests must state. */
+export function generationOf({ generation }: GroupState, { downgraded }: ClassicMember): number {
+  return downgraded?.generation === generation ? downgraded.epoch : generation;
+}
+
+export function checkGeneration(generation: number, sender: ClassicSender): Rejection | undefined {
+  if (sender.generation === generation) return undefined;
   return rejected(
     'STALE_GENERATION',
-    `the group is in generation ${group.generation}, not ${sender.generation}; rejoin it`,
+    `the group is in generation ${generation}, not ${sender.generation}; rejoin it`,
   );
 }
 
@@ -250,6 +335,13 @@ export function classicTopics({
   protocols,
 }: Pick<ClassicMember, 'protocols'>): string[] | undefined {
   return decodeSubscription(protocols[0]?.metadata ?? noBytes)?.sort();
+}
+
+/** What a consumer still owned when it joined. An eager one has released everything by then. */
+export function reportedPartitions({
+  protocols,
+}: Pick<ClassicMember, 'protocols'>): NamedPartitions[] {
+  return decodeOwned(protocols[0]?.metadata ?? noBytes) ?? [];
 }
 
 function needsRebalance(
@@ -307,11 +399,7 @@ function metadataBytes(
   return bytes;
 }
 
-function checkLimits(
-  { group }: GroupState,
-  join: ClassicJoin,
-  others: readonly ClassicMember[],
-): Rejection | undefined {
+export function checkJoinSettings(join: ClassicJoin): Rejection | undefined {
   const { min, max } = sessionTimeoutRangeMs;
   if (join.sessionTimeoutMs < min || join.sessionTimeoutMs > max)
     return rejected(
@@ -323,6 +411,14 @@ function checkLimits(
       'INVALID_REQUEST',
       `the member lists ${join.protocols.length} protocols; expected at most ${maxProtocols}`,
     );
+  return undefined;
+}
+
+function checkLimits(
+  { group }: GroupState,
+  join: ClassicJoin,
+  others: readonly ClassicMember[],
+): Rejection | undefined {
   let bytes = 0;
   for (const member of [join, ...others]) bytes += metadataBytes(group, member);
   if (others.length < maxMembers && bytes <= maxMetadataBytes) return undefined;
@@ -340,6 +436,10 @@ function checkProtocols(
   const isSameType = others.length === 0 || join.protocolType === classicHead(group).protocolType;
   if (join.protocolType !== '' && isSameType && sharedProtocols([join, ...others]).length > 0)
     return undefined;
+  return noSharedProtocol(join);
+}
+
+export function noSharedProtocol(join: ClassicJoin): Rejection {
   return rejected(
     'INCONSISTENT_GROUP_PROTOCOL',
     `the member has no protocol of type "${join.protocolType}" in common with the group`,

@@ -1,7 +1,7 @@
 /**
- * The subscriptions and assignments that Kafka's consumers embed in the classic protocol. Every
- * version starts with the topics, and nothing after them is read. Clients may send any bytes, so a
- * decoder returns undefined instead of failing.
+ * The subscriptions and assignments that Kafka's consumers embed in the classic protocol. A newer
+ * version only adds fields at the end. Clients may send any bytes, so a decoder returns undefined
+ * instead of failing.
  */
 
 /** The protocol type of groups that use these formats, including Kafka Streams. */
@@ -17,10 +17,28 @@ export function decodeSubscription(bytes: Buffer): string[] | undefined {
 }
 
 export function decodeAssignment(bytes: Buffer): NamedPartitions[] | undefined {
-  return decodeList(bytes, (cursor) => ({
-    topic: cursor.string(),
-    partitions: cursor.list(() => cursor.integer(4)),
-  }));
+  return decodeList(bytes, readPartitions);
+}
+
+/** The partitions that a subscription reports as owned. Version 0 has none. */
+export function decodeOwned(subscription: Buffer): NamedPartitions[] | undefined {
+  const cursor = new Cursor(subscription);
+  cursor.list(() => cursor.string());
+  cursor.skipUserData();
+  if (cursor.isValid && subscription.readInt16BE() === 0) return [];
+  const owned = cursor.list(() => readPartitions(cursor));
+  return cursor.isValid ? owned : undefined;
+}
+
+/** Whether an assignment carries user data, which only its assignor understands. */
+export function hasAssignorData(assignment: Buffer): boolean {
+  const cursor = new Cursor(assignment);
+  cursor.list(() => readPartitions(cursor));
+  return cursor.skipUserData() > 0;
+}
+
+function readPartitions(cursor: Cursor): NamedPartitions {
+  return { topic: cursor.string(), partitions: cursor.list(() => cursor.integer(4)) };
 }
 
 export function encodeSubscription(topics: readonly string[]): Buffer {
@@ -87,6 +105,13 @@ class Cursor {
     const length = this.integer(2);
     this.#at += length;
     return this.#bytes.toString('utf8', this.#at - length, this.#at);
+  }
+
+  /** Returns the length of the data. Null has a negative one, and counts as empty. */
+  skipUserData(): number {
+    const length = Math.max(0, this.integer(4) | 0);
+    this.#at += length;
+    return length;
   }
 
   list<Item>(readItem: () => Item): Item[] {

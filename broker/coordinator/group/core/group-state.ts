@@ -32,13 +32,15 @@ export interface GroupState {
    */
   changedAtMs: number;
   assignor: AssignorName;
-  /** The members whose partitions the coordinator assigns. Empty while there are classic ones. */
+  /** The members whose partitions the coordinator assigns. Empty in a classic group. */
   readonly members: Map<string, Member>;
   /** Set if the latest members used the classic protocol. */
   classic: ClassicHead | undefined;
   readonly classicMembers: Map<string, ClassicMember>;
   /** The workers of the queue of this name. Empty while there are other members. */
   readonly shareMembers: Map<string, ShareMember>;
+  /** By member ID. It has only the members that a coordinator inherited and is still waiting for. */
+  readonly waits: Map<string, MemberWait>;
   readonly offsets: Map<PartitionKey, OffsetRecord>;
   readonly pendingOffsets: Map<ProducerId, PendingOffsets>;
 }
@@ -61,7 +63,7 @@ export interface Member {
   readonly held: ReadonlyMap<PartitionKey, Ownership>;
   /** Partitions that the member will hold once the rebalance completes. */
   readonly target: ReadonlySet<PartitionKey>;
-  /** Set for a KIP-848 member, which polls for its assignment instead of keeping a stream open. */
+  /** Set for a Kafka member, which polls for its assignment instead of keeping a stream open. */
   readonly polling?: PollingState | undefined;
 }
 
@@ -75,6 +77,32 @@ export interface PollingState {
   /** How long the member may take to release revoked partitions. */
   readonly rebalanceTimeoutMs: number;
   readonly clientHost: string;
+  /** Set for a classic member of a mixed group. */
+  readonly classic?: MixedState | undefined;
+}
+
+interface MixedState {
+  /** The names of the member's assignors, in order of preference. */
+  readonly protocols: readonly string[];
+  /** Whether the member must rejoin even if its partitions do not change again. */
+  readonly owesJoin: boolean;
+}
+
+/** A classic member of a group whose partitions the coordinator assigns. */
+export interface MixedMember extends Member {
+  readonly polling: PollingState & { readonly classic: MixedState };
+}
+
+export function isMixedMember(member: Member): member is MixedMember {
+  return member.polling?.classic !== undefined;
+}
+
+/** How much of a member's timeouts has been used up. The next coordinator continues from there. */
+export interface MemberWait {
+  /** Time without a request, which counts towards the session timeout. */
+  readonly silentMs: number;
+  /** Time since it was told to rejoin or release partitions, which counts towards the rebalance timeout. */
+  readonly lateMs: number;
 }
 
 /** A classic group waits for all members to join, then for its leader's assignment. */
@@ -101,6 +129,11 @@ export interface ClassicMember
   readonly protocols: readonly { readonly name: string; readonly metadata: Buffer }[];
   /** From the latest completed rebalance. */
   readonly assignment: Buffer;
+  /**
+   * Set from the downgrade of a mixed group until the next assignment. While the group is in
+   * `generation`, the member still identifies itself by its member `epoch`.
+   */
+  readonly downgraded?: { readonly generation: number; readonly epoch: number } | undefined;
 }
 
 /** A worker of a queue. Its assignment is not stored, because it is not exclusive. */
@@ -154,6 +187,13 @@ export type GroupRecord =
   | { readonly kind: 'member'; readonly group: string; readonly member: Member }
   | { readonly kind: 'classic-member'; readonly group: string; readonly member: ClassicMember }
   | { readonly kind: 'share-member'; readonly group: string; readonly member: ShareMember }
+  | {
+      readonly kind: 'wait';
+      readonly group: string;
+      readonly memberId: string;
+      readonly wait: MemberWait;
+    }
+  | { readonly kind: 'wait-removed'; readonly group: string; readonly memberId: string }
   | { readonly kind: 'member-removed'; readonly group: string; readonly memberId: string }
   | {
       readonly kind: 'offset';
@@ -205,9 +245,11 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       group.classic = record.classic;
       return;
     case 'member':
+      group.classicMembers.delete(record.member.memberId);
       group.members.set(record.member.memberId, record.member);
       return;
     case 'classic-member':
+      group.members.delete(record.member.memberId);
       group.classicMembers.set(record.member.memberId, record.member);
       return;
     case 'share-member':
@@ -217,6 +259,12 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       group.members.delete(record.memberId);
       group.classicMembers.delete(record.memberId);
       group.shareMembers.delete(record.memberId);
+      break;
+    case 'wait':
+      group.waits.set(record.memberId, record.wait);
+      return;
+    case 'wait-removed':
+      group.waits.delete(record.memberId);
       break;
     case 'offset':
       group.offsets.set(record.partition, record.offset);
@@ -243,8 +291,10 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
   // A tombstone may be replayed after its group was deleted, and must not recreate the group.
   const isBlank =
     memberCount(group) === 0 &&
+    group.waits.size === 0 &&
     group.offsets.size === 0 &&
     group.pendingOffsets.size === 0 &&
+    group.classic === undefined &&
     group.generation === 0;
   if (isBlank) groups.delete(record.group);
 }
@@ -259,6 +309,7 @@ export function emptyGroup(group: string): GroupState {
     classic: undefined,
     classicMembers: new Map(),
     shareMembers: new Map(),
+    waits: new Map(),
     offsets: new Map(),
     pendingOffsets: new Map(),
   };
@@ -278,12 +329,24 @@ export function findStaticMember<Found extends Pick<Member, 'instanceId'>>(
   return undefined;
 }
 
-/** The protocol of the current or latest members. An empty group accepts any. */
+/** The protocol of the current or latest members. A mixed group has the type `consumer`. */
 export type GroupType = 'consumer' | 'classic' | 'share';
 
 export function groupType(group: GroupState): GroupType {
   if (group.shareMembers.size > 0) return 'share';
   return group.classic === undefined ? 'consumer' : 'classic';
+}
+
+/** The group's members, whichever type it has. */
+export function currentMembers(
+  group: GroupState,
+): ReadonlyMap<string, Member | ClassicMember | ShareMember> {
+  const byType = {
+    consumer: group.members,
+    classic: group.classicMembers,
+    share: group.shareMembers,
+  };
+  return byType[groupType(group)];
 }
 
 export function partitionKey(topicId: TopicId, partition: number): PartitionKey {
@@ -298,15 +361,17 @@ export function parsePartitionKey(key: PartitionKey): TopicIdPartition {
   };
 }
 
-/** A group is `reconciling` while a partition is waiting to be released or assigned. */
+/** A group is `reconciling` while a partition is waiting to be released, assigned or sent. */
 export type GroupPhase = 'empty' | 'reconciling' | 'stable';
 
 export function groupPhase(group: GroupState): GroupPhase {
   if (memberCount(group) === 0) return 'empty';
   if (group.classic !== undefined)
     return group.classic.phase === 'stable' ? 'stable' : 'reconciling';
-  for (const { held, target } of group.members.values()) {
-    for (const { revoked } of held.values()) if (revoked !== undefined) return 'reconciling';
+  for (const { held, target, polling } of group.members.values()) {
+    for (const { assignedGeneration, revoked } of held.values())
+      if (revoked !== undefined || assignedGeneration > (polling?.epoch ?? group.generation))
+        return 'reconciling';
     for (const key of target) if (!held.has(key)) return 'reconciling';
   }
   return 'stable';

@@ -16,6 +16,7 @@ import {
   type GroupState,
   type GroupType,
   groupType,
+  isMixedMember,
   type Member,
   memberCount,
   type Ownership,
@@ -53,7 +54,7 @@ export interface JoinRequest {
   readonly clientId: string;
   readonly subscription: Subscription;
   readonly sessionTimeoutMs: number;
-  /** Only honoured for the first member. Empty keeps the group's assignor, uniform by default. */
+  /** Only honoured for the first member that is not classic. Empty keeps the group's assignor. */
   readonly assignor: string;
   /** The latest generation that the member has seen. 0 for a new member. */
   readonly generation: number;
@@ -163,7 +164,8 @@ export function decideJoin(
   };
   draft.members.set(request.memberId, member);
   draft.needsNewTargets = previous === undefined || !isSameSubscription(previous, request);
-  if (group.members.size === 0) draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
+  if ([...group.members.values()].every(isMixedMember))
+    draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
   // Never defer a subscription change: the member would briefly be assigned its old topics.
   const isDeferred = deferRebalance && (previous === undefined || !draft.needsNewTargets);
   if (draft.needsNewTargets && awaitsPatterns(draft, catalog))
@@ -263,7 +265,11 @@ function validateJoin(group: GroupState, request: JoinRequest): string | undefin
   if (problem !== undefined) return problem;
   if (assignor !== '' && !isAssignor(assignor))
     return `unknown assignor ${JSON.stringify(assignor)}; expected uniform or range`;
-  if (sessionTimeoutMs < sessionTimeoutRangeMs.min || sessionTimeoutMs > sessionTimeoutRangeMs.max)
+  // Kafka's protocols have their own ranges.
+  if (
+    !request.polling &&
+    (sessionTimeoutMs < sessionTimeoutRangeMs.min || sessionTimeoutMs > sessionTimeoutRangeMs.max)
+  )
     return `invalid session timeout ${sessionTimeoutMs} ms; expected ${sessionTimeoutRangeMs.min} to ${sessionTimeoutRangeMs.max}`;
   if (request.generation > Math.max(maxGeneration, group.generation))
     return `invalid generation ${request.generation}; expected at most ${maxGeneration}`;
@@ -303,8 +309,10 @@ function memberNameBytes({
   instanceId,
   clientId,
   subscription,
+  polling,
 }: Member | JoinRequest): number {
   const names = [memberId, instanceId, clientId, subscription.pattern, ...subscription.topics];
+  names.push(...(polling?.classic?.protocols ?? []));
   if (subscription.subscriber !== undefined) names.push(JSON.stringify(subscription.subscriber));
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
@@ -347,6 +355,7 @@ function isUnchanged(known: Member, request: JoinRequest): boolean {
     isSameSubscription(known, request) &&
     known.sessionTimeoutMs === request.sessionTimeoutMs &&
     known.polling?.rebalanceTimeoutMs === request.polling?.rebalanceTimeoutMs &&
+    known.polling?.classic?.protocols.join() === request.polling?.classic?.protocols.join() &&
     known.polling?.isAway === request.polling?.isAway &&
     known.instanceId === request.instanceId &&
     known.clientId === request.clientId

@@ -4,7 +4,7 @@ import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
-import { checkClassicSender } from './classic.ts';
+import { checkClassicSender, checkGeneration } from './classic.ts';
 import {
   type GroupRecord,
   type GroupState,
@@ -114,7 +114,8 @@ export function decideDelete(group: GroupState): Decided | Rejection {
  *
  * - A native member may commit the partitions it holds, from the generation that assigned them.
  * - A KIP-848 member may do the same, and commit any partition in its current epoch.
- * - A classic member may commit any partition in the current generation, once that is assigned.
+ * - A classic member may commit any partition in the current generation, once that is assigned. In
+ *   a mixed group, its generation is its member epoch.
  * - A commit without a generation is accepted while the group is empty. It may have a member ID,
  *   which a KIP-848 consumer chooses even if it never joins.
  * - A transaction may commit if it names no member, instance or generation, as producers from before
@@ -137,6 +138,14 @@ function commitFence(
   const member = identify(group.members, commit);
   if ('code' in member) return () => member.code;
   const { polling } = member;
+  if (polling?.classic !== undefined) {
+    const rejection = checkGeneration(polling.epoch, commit);
+    // Before an upgrade, it may have released partitions at the barrier without a new generation.
+    const isReleased = (partition: PartitionKey) =>
+      polling.classic?.owesJoin && !member.held.has(partition);
+    return (partition) =>
+      rejection?.code ?? (isReleased(partition) ? 'STALE_GENERATION' : undefined);
+  }
   return (partition) => {
     const held = member.held.get(partition);
     const isStale = held === undefined || commit.generation < held.assignedGeneration;

@@ -7,10 +7,12 @@
  * so a commit from before a release always carries an old epoch.
  */
 
+import type { GroupSettings } from '../../../../proto/model/group-settings.ts';
 import { isAssignor } from './assignors.ts';
 import {
   findStaticMember,
   type GroupState,
+  isMixedMember,
   type Member,
   type PartitionKey,
   type PollingState,
@@ -47,9 +49,6 @@ export interface Poll {
 /** Epochs with a special meaning. A static member sends `away` to keep its partitions. */
 export const pollEpochs = { join: 0, leave: -1, away: -2 } as const;
 
-/** The broker sets the timeout in this protocol. This is Kafka's default. */
-const sessionTimeoutMs = 45_000;
-
 /** Rejects a heartbeat that is invalid, or whose sender is not the member that it claims to be. */
 export function checkPoll(
   group: GroupState,
@@ -69,7 +68,7 @@ export function checkPoll(
   if (poll.epoch === pollEpochs.join) return checkFirstPoll(group, poll);
   const member = identify(group.members, poll);
   if ('code' in member) return member;
-  if (member.polling === undefined) return unknownMember;
+  if (member.polling === undefined || isMixedMember(member)) return unknownMember;
   if (poll.epoch === pollEpochs.leave || poll.epoch === pollEpochs.away) return undefined;
   const { epoch, previousEpoch, isAway } = member.polling;
   const isRetry =
@@ -97,6 +96,8 @@ function checkFirstPoll(group: GroupState, poll: Poll): Rejection | undefined {
   const holder = findStaticMember(group.members, poll.instanceId);
   if (holder === undefined || holder.memberId === poll.memberId || holder.polling?.isAway)
     return undefined;
+  // A static classic member shuts down without leaving.
+  if (isMixedMember(holder)) return undefined;
   return rejected(
     'UNRELEASED_INSTANCE_ID',
     `instance ID "${poll.instanceId}" belongs to member "${holder.memberId}" until it leaves or times out`,
@@ -104,11 +105,15 @@ function checkFirstPoll(group: GroupState, poll: Poll): Rejection | undefined {
 }
 
 /** The join that a heartbeat amounts to, or undefined if it changes no setting of the member. */
-export function pollAsJoin(group: GroupState, poll: Poll): JoinRequest | undefined {
+export function pollAsJoin(
+  group: GroupState,
+  poll: Poll,
+  { sessionTimeoutMs }: GroupSettings,
+): JoinRequest | undefined {
   const isAway = poll.epoch === pollEpochs.away;
-  if (!isAway && (poll.topics ?? poll.pattern ?? poll.rebalanceTimeoutMs) === undefined)
-    return undefined;
   const known = group.members.get(poll.memberId);
+  const hasChanges = (poll.topics ?? poll.pattern ?? poll.rebalanceTimeoutMs) !== undefined;
+  if (!isAway && !hasChanges && known?.sessionTimeoutMs === sessionTimeoutMs) return undefined;
   const previous = poll.epoch === pollEpochs.join ? undefined : known?.subscription;
   // A client unsubscribes as it shuts down, which must not cost a static member its partitions.
   const { topics, pattern, subscriber } = isAway && previous ? previous : poll;
@@ -172,11 +177,12 @@ export interface PollStatus {
 }
 
 /** A member that waits for a partition polls faster, because nobody is consuming it meanwhile. */
-const intervalsMs = { settled: 1_000, waiting: 250 };
+const waitingIntervalMs = 250;
 
 export function pollStatus(
   { held, target }: Member,
   { epoch, rebalanceTimeoutMs }: PollingState,
+  { heartbeatIntervalMs }: GroupSettings,
 ): PollStatus {
   const assigned: PartitionKey[] = [];
   let releaseWithinMs: number | undefined;
@@ -184,6 +190,9 @@ export function pollStatus(
     if (revoked !== undefined) releaseWithinMs = rebalanceTimeoutMs;
     else if (assignedGeneration <= epoch) assigned.push(key);
   }
-  const intervalMs = assigned.length < target.size ? intervalsMs.waiting : intervalsMs.settled;
+  const intervalMs =
+    assigned.length < target.size
+      ? Math.min(waitingIntervalMs, heartbeatIntervalMs)
+      : heartbeatIntervalMs;
   return { epoch, assigned, releaseWithinMs, intervalMs };
 }

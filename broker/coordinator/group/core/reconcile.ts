@@ -20,6 +20,7 @@ import {
 export interface TopicCatalog {
   /** The existing, non-internal topics that a subscription covers, sorted by name. */
   resolve(subscription: Subscription): readonly AssignableTopic[];
+  nameOf(topicId: TopicId): string | undefined;
   /** Whether the pattern is still being matched. Until then, `resolve` leaves its topics out. */
   isPending(subscription: Subscription): boolean;
   /** Returns an error message if the pattern is not acceptable. */

@@ -8,6 +8,7 @@ import type { describeConfigsApi } from '../../../../proto/kafka/messages/admin.
 import type { ElementOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { brokerSettings } from '../../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { groupSettings } from '../../../../proto/model/group-settings.ts';
 import { queueSettings } from '../../../../proto/model/queue-settings.ts';
 import {
   listItems,
@@ -87,7 +88,7 @@ function topicEntry(setting: SettingDefinition, value: string | undefined): Conf
 }
 
 const defaultGroupEntries = new Map(
-  queueSettings.map((setting) => [setting, groupEntry(setting, undefined)]),
+  [...groupSettings, ...queueSettings].map((setting) => [setting, groupEntry(setting, undefined)]),
 );
 
 export function groupConfigEntries(config: ReadonlyMap<string, string>): ConfigEntry[] {

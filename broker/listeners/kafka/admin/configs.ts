@@ -19,10 +19,10 @@ import {
   brokerConfigEntries,
   type ConfigEntry,
   decodeSettings,
-  groupConfigEntries,
   sharedConfigEntries,
   topicConfigEntries,
 } from './config-entries.ts';
+import { alterGroupConfig, describeGroupConfig } from './group-configs.ts';
 import { invalidRequest, runItems } from './items.ts';
 
 interface ConfigResource {
@@ -69,18 +69,9 @@ const brokers: Configurable = {
   toError: clusterError,
 };
 
-/** A group's settings are those of the queue of its name. As in Kafka, they can be set before it exists. */
 const groups: Configurable = {
-  describe: async ({ queues }, context, name) =>
-    groupConfigEntries(await queues.config(context, name)),
-  alter: ({ queues }, context, name, { lists, ...changes }) => {
-    if (lists !== undefined)
-      throw new HighwaterError(
-        'INVALID_CONFIG',
-        'cannot append to or subtract from a group setting; set its whole value',
-      );
-    return queues.alter(context, { ...changes, requestId: '', name, createIfMissing: true });
-  },
+  describe: describeGroupConfig,
+  alter: alterGroupConfig,
   toError: clusterError,
 };
 

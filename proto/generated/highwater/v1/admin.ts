@@ -1835,6 +1835,161 @@ export const SetLogLevelResponse = {
   },
 };
 
+/** The edits work as in AlterTopicRequest. */
+export interface AlterGroupRequest {
+  readonly requestId: string;
+  readonly group: string;
+  readonly set: ReadonlyMap<string, string>;
+  readonly reset: readonly string[];
+  readonly resetOthers?: boolean | undefined;
+  readonly validateOnly?: boolean | undefined;
+}
+
+export const AlterGroupRequest = {
+  write(message: AlterGroupRequest, writer: Writer): Writer {
+    if (message.requestId.length > 0) writer.uint32(10).string(message.requestId);
+    if (message.group.length > 0) writer.uint32(18).string(message.group);
+    for (const [key, value] of message.set) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    for (const item of message.reset) writer.uint32(34).string(item);
+    if (message.resetOthers !== undefined) writer.uint32(40).bool(message.resetOthers);
+    if (message.validateOnly !== undefined) writer.uint32(48).bool(message.validateOnly);
+    return writer;
+  },
+  encode(message: AlterGroupRequest): readonly Uint8Array[] {
+    return [AlterGroupRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): AlterGroupRequest {
+    let requestId_: string = '';
+    let group_: string = '';
+    const set_: Map<string, string> = new Map();
+    const reset_: string[] = [];
+    let resetOthers_: boolean | undefined = undefined;
+    let validateOnly_: boolean | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: requestId_ = countValue(reader.string()); break;
+        case 18: group_ = countValue(reader.string()); break;
+        case 26: {
+          checkListLimit(set_.size, 'set'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); set_.set(countLongName(key), value ?? ''); break;
+        }
+        case 34: checkListLimit(reset_.length, 'reset'); reset_.push(countLongName(countValue(reader.string()))); break;
+        case 40: resetOthers_ = reader.bool(); break;
+        case 48: validateOnly_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { requestId: requestId_, group: group_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_ };
+  },
+  decode(bytes: Uint8Array): AlterGroupRequest {
+    return decodeMessage('AlterGroupRequest', bytes, (reader) => AlterGroupRequest.read(reader, reader.len));
+  },
+};
+
+export interface AlterGroupResponse {
+  readonly revision: Revision;
+}
+
+export const AlterGroupResponse = {
+  write(message: AlterGroupResponse, writer: Writer): Writer {
+    if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
+    return writer;
+  },
+  encode(message: AlterGroupResponse): readonly Uint8Array[] {
+    return [AlterGroupResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): AlterGroupResponse {
+    let revision_: Revision = 0 as Revision;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { revision: revision_ };
+  },
+  decode(bytes: Uint8Array): AlterGroupResponse {
+    return decodeMessage('AlterGroupResponse', bytes, (reader) => AlterGroupResponse.read(reader, reader.len));
+  },
+};
+
+export interface DescribeGroupConfigRequest {
+  readonly group: string;
+}
+
+export const DescribeGroupConfigRequest = {
+  write(message: DescribeGroupConfigRequest, writer: Writer): Writer {
+    if (message.group.length > 0) writer.uint32(10).string(message.group);
+    return writer;
+  },
+  encode(message: DescribeGroupConfigRequest): readonly Uint8Array[] {
+    return [DescribeGroupConfigRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeGroupConfigRequest {
+    let group_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: group_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { group: group_ };
+  },
+  decode(bytes: Uint8Array): DescribeGroupConfigRequest {
+    return decodeMessage('DescribeGroupConfigRequest', bytes, (reader) => DescribeGroupConfigRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeGroupConfigResponse {
+  readonly config: ReadonlyMap<string, string>;
+}
+
+export const DescribeGroupConfigResponse = {
+  write(message: DescribeGroupConfigResponse, writer: Writer): Writer {
+    for (const [key, value] of message.config) { writer.uint32(10).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: DescribeGroupConfigResponse): readonly Uint8Array[] {
+    return [DescribeGroupConfigResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeGroupConfigResponse {
+    const config_: Map<string, string> = new Map();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: {
+          checkListLimit(config_.size, 'config'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
+        }
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { config: config_ };
+  },
+  decode(bytes: Uint8Array): DescribeGroupConfigResponse {
+    return decodeMessage('DescribeGroupConfigResponse', bytes, (reader) => DescribeGroupConfigResponse.read(reader, reader.len));
+  },
+};
+
 export interface DrainBrokerRequest {
   readonly requestId: string;
   readonly nodeId: NodeId;
@@ -2607,6 +2762,10 @@ export const adminService = {
   describeNode: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeNode', request: DescribeNodeRequest, response: DescribeNodeResponse } satisfies UnaryMethod<DescribeNodeRequest, DescribeNodeResponse>,
   /** Changes one node's log level until it restarts. Relayed like DescribeNode, and safe to retry. */
   setLogLevel: { kind: 'unary', path: '/highwater.v1.AdminService/SetLogLevel', request: SetLogLevelRequest, response: SetLogLevelResponse } satisfies UnaryMethod<SetLogLevelRequest, SetLogLevelResponse>,
+  /** Sets or resets the settings of a consumer group, which need not exist. */
+  alterGroup: { kind: 'unary', path: '/highwater.v1.AdminService/AlterGroup', request: AlterGroupRequest, response: AlterGroupResponse } satisfies UnaryMethod<AlterGroupRequest, AlterGroupResponse>,
+  /** Returns the settings that have been set for a consumer group. */
+  describeGroupConfig: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeGroupConfig', request: DescribeGroupConfigRequest, response: DescribeGroupConfigResponse } satisfies UnaryMethod<DescribeGroupConfigRequest, DescribeGroupConfigResponse>,
   /** Starts transferring all leaderships away from a broker. */
   drainBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DrainBroker', request: DrainBrokerRequest, response: DrainBrokerResponse } satisfies UnaryMethod<DrainBrokerRequest, DrainBrokerResponse>,
   /** Starts reassigning all replicas of a broker, which is unregistered once it has none. */

@@ -876,6 +876,8 @@ export interface GroupMember {
   readonly owned: readonly TopicPartitions[];
   /** The IP address that the member connects from. Empty while it is disconnected. */
   readonly clientHost: string;
+  /** "native", or Kafka's "classic" or "consumer" (KIP-848). One group can have all three. */
+  readonly protocol: string;
 }
 
 export const GroupMember = {
@@ -886,6 +888,7 @@ export const GroupMember = {
     for (const item of message.assigned) TopicPartitions.write(item, writer.uint32(34).fork()).ldelim();
     for (const item of message.owned) TopicPartitions.write(item, writer.uint32(42).fork()).ldelim();
     if (message.clientHost.length > 0) writer.uint32(50).string(message.clientHost);
+    if (message.protocol.length > 0) writer.uint32(58).string(message.protocol);
     return writer;
   },
   encode(message: GroupMember): readonly Uint8Array[] {
@@ -898,6 +901,7 @@ export const GroupMember = {
     const assigned_: TopicPartitions[] = [];
     const owned_: TopicPartitions[] = [];
     let clientHost_: string = '';
+    let protocol_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -907,11 +911,12 @@ export const GroupMember = {
         case 34: checkListLimit(assigned_.length, 'assigned', 100000); assigned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
         case 42: checkListLimit(owned_.length, 'owned', 100000); owned_.push(TopicPartitions.read(reader, beginNested(reader))); break;
         case 50: clientHost_ = countValue(reader.string()); break;
+        case 58: protocol_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { memberId: memberId_, instanceId: instanceId_, clientId: clientId_, assigned: assigned_, owned: owned_, clientHost: clientHost_ };
+    return { memberId: memberId_, instanceId: instanceId_, clientId: clientId_, assigned: assigned_, owned: owned_, clientHost: clientHost_, protocol: protocol_ };
   },
   decode(bytes: Uint8Array): GroupMember {
     return decodeMessage('GroupMember', bytes, (reader) => GroupMember.read(reader, reader.len));

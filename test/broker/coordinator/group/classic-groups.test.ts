@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { ClassicJoin } from '../../../../broker/coordinator/group/core/classic.ts';
 import { encodeSubscription } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
-import { joinRequest } from './group-builders.ts';
+import { classicJoin, joinRequest } from './group-builders.ts';
 import { commitRequest, FakeConnection, key, loadShard, orCode } from './shard-fixture.ts';
 
 function protocols(topic: string, ...names: string[]) {
@@ -19,20 +19,7 @@ async function openShard(batches?: readonly Buffer[]) {
       return loaded.settle(joining);
     },
     join: (memberId: string, overrides: Partial<ClassicJoin> = {}, group = 'g') =>
-      orCode(
-        classic.join(group, {
-          memberId,
-          isNew: true,
-          instanceId: '',
-          clientId: '',
-          clientHost: '',
-          sessionTimeoutMs: 3_000,
-          rebalanceTimeoutMs: 5_000,
-          protocolType: 'consumer',
-          protocols: protocols('a', 'range'),
-          ...overrides,
-        }),
-      ),
+      orCode(classic.join(group, classicJoin(memberId, overrides))),
     sync: (memberId: string, generation: number, ...assignees: string[]) =>
       orCode(
         classic
@@ -215,11 +202,20 @@ describe('classic groups', () => {
     expect(await commit(3)).toBeUndefined();
   });
 
-  it('changes protocol only while it is empty, and keeps its offsets', async () => {
+  it('starts its first generation although its only member was replaced while waiting for it', async () => {
+    const { join, afterDelay } = await openShard();
+    void join('x', { instanceId: 'i' });
+    expect(await afterDelay(join('y', { instanceId: 'i' }))).toMatchObject({
+      generation: 1,
+      leader: 'y',
+    });
+  });
+
+  it('changes protocol only while it is empty if its assignments are opaque, and keeps its offsets', async () => {
     const { shard, join, settle } = await stableGroup();
     const joinNatively = () => shard.join('g', joinRequest('n', ['a']), new FakeConnection());
     await settle(shard.commit('g', commitRequest('x', 2, 7)));
-    expect(joinNatively).toThrow('use the classic protocol');
+    expect(joinNatively).toThrow('cannot change protocol');
     await settle(
       shard.removeMembers('g', [
         { memberId: 'x', instanceId: '' },
@@ -227,7 +223,9 @@ describe('classic groups', () => {
       ]),
     );
     joinNatively();
-    expect(await settle(join('z'))).toBe('INCONSISTENT_GROUP_PROTOCOL');
+    expect(await settle(join('z', { protocolType: 'connect' }))).toBe(
+      'INCONSISTENT_GROUP_PROTOCOL',
+    );
     expect(await settle(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
   });
 });

@@ -1,4 +1,7 @@
+import type { ClassicJoin } from '../../../../broker/coordinator/group/core/classic.ts';
+import { encodeSubscription } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
 import type { JoinRequest } from '../../../../broker/coordinator/group/core/membership.ts';
+import type { Poll } from '../../../../broker/coordinator/group/core/polling.ts';
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, type TopicId, topicId } from '../../../../proto/model/ids.ts';
@@ -39,4 +42,25 @@ export function joinRequest(
     generation: 0,
     ...overrides,
   };
+}
+
+const kafkaClient = { instanceId: '', clientId: '', clientHost: '', rebalanceTimeoutMs: 5_000 };
+
+/** The first join of a classic consumer of topic a. */
+export function classicJoin(memberId: string, overrides: Partial<ClassicJoin> = {}): ClassicJoin {
+  const protocols = [{ name: 'range', metadata: encodeSubscription(['a']) }];
+  return {
+    ...kafkaClient,
+    memberId,
+    isNew: true,
+    sessionTimeoutMs: 3_000,
+    protocolType: 'consumer',
+    protocols,
+    ...overrides,
+  };
+}
+
+/** The first heartbeat of a KIP-848 consumer of topic a. */
+export function pollRequest(memberId: string, overrides: Partial<Poll> = {}): Poll {
+  return { ...kafkaClient, memberId, epoch: 0, topics: ['a'], ...overrides };
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { reconnectGraceMs } from '../../../../broker/coordinator/group/core/sessions.ts';
+import { runFailovers } from './failover-run.ts';
 import { joinRequest } from './group-builders.ts';
 import { FakeConnection, loadShard } from './shard-fixture.ts';
 
@@ -99,4 +100,18 @@ describe('static members', () => {
     shard.tick();
     expect(rejoin).not.toThrow();
   });
+});
+
+describe('a coordinator that keeps moving', () => {
+  it.each([
+    ['KIP-848', 2_000],
+    ['classic', 5_000],
+    ['share', 10_000],
+    ['native', 30_000],
+  ] as const)(
+    'removes a dead %s member but not a live one, with a move every %i ms',
+    async (kind, tenureMs) => {
+      await expect(runFailovers(kind, tenureMs)).resolves.toBeUndefined();
+    },
+  );
 });

@@ -5,7 +5,12 @@ import {
 } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import {
+  describeConfigsApi,
+  incrementalAlterConfigsApi,
+} from '../../../../proto/kafka/messages/admin.ts';
+import {
   consumerGroupDescribeApi,
+  consumerGroupHeartbeatApi,
   deleteGroupsApi,
   describeGroupsApi,
   findCoordinatorApi,
@@ -37,6 +42,11 @@ const send = <Api extends KafkaApi>(
 const fetchFirst = (groupId: string, version = 7) =>
   send(offsetFetchApi, version, { groupId, topics: [{ name: 'orders', partitionIndexes: [0] }] });
 const fetchedWithoutCoordinator = await fetchFirst('early', 1);
+const stableWithoutCoordinator = await send(offsetFetchApi, 7, {
+  groupId: 'early',
+  topics: [{ name: 'orders', partitionIndexes: [0] }],
+  requireStable: true,
+});
 await send(findCoordinatorApi, 0, { key: 'any' });
 await world.time.advance(2_000);
 
@@ -239,5 +249,86 @@ describe('a request that names a member only in part', () => {
       groups: [{ groupId: 'gone', memberEpoch: 5 }],
     });
     expect(groups[0]?.errorCode).toBe(kafkaErrors.STALE_MEMBER_EPOCH);
+  });
+});
+
+const joinModern = (groupId: string) =>
+  send(consumerGroupHeartbeatApi, 1, {
+    groupId,
+    memberId: 'modern',
+    rebalanceTimeoutMs: 60_000,
+    subscribedTopicNames: ['orders'],
+    topicPartitions: [],
+  });
+
+describe('OffsetFetch without a coordinator', () => {
+  it('reports the partitions as unstable, which makes librdkafka ask again', () => {
+    expect(stableWithoutCoordinator).toMatchObject({
+      errorCode: kafkaErrors.NOT_COORDINATOR,
+      topics: [
+        {
+          partitions: [{ errorCode: kafkaErrors.UNSTABLE_OFFSET_COMMIT, committedOffset: -1_000 }],
+        },
+      ],
+    });
+  });
+});
+
+describe('a mixed group', () => {
+  it("is described as a consumer group, with each member's protocol", async () => {
+    await joinClassic('mixed');
+    await joinModern('mixed');
+    const { groups } = await send(consumerGroupDescribeApi, 1, { groupIds: ['mixed'] });
+    expect(groups[0]?.members).toMatchObject([
+      { memberType: 0, subscribedTopicNames: ['orders'] },
+      { memberType: 1 },
+    ]);
+    expect(await run(client.groups.describe('mixed'))).toMatchObject({
+      type: 'consumer',
+      members: [
+        { protocol: 'classic', owned: ['orders/0'] },
+        { protocol: 'consumer', owned: ['orders/1'] },
+      ],
+    });
+  });
+});
+
+describe('consumer.* group settings', () => {
+  const timeout = 'consumer.session.timeout.ms';
+  const alter = async (resourceName: string, values: Record<string, string>) => {
+    const configs = Object.entries(values).map(([name, value]) => ({ name, value }));
+    const { responses } = await send(incrementalAlterConfigsApi, 1, {
+      resources: [{ resourceType: 32, resourceName, configs }],
+    });
+    return responses[0]?.errorCode;
+  };
+  const explicit = async (resourceName: string) => {
+    const { results } = await send(describeConfigsApi, 4, {
+      resources: [{ resourceType: 32, resourceName }],
+    });
+    return results[0]?.configs
+      .filter(({ configSource }) => configSource === 8)
+      .map(({ value }) => value);
+  };
+
+  it('apply to a running KIP-848 member from its next heartbeat, and create no queue', async () => {
+    const { memberEpoch } = await joinModern('tuned');
+    const beat = () =>
+      send(consumerGroupHeartbeatApi, 1, { groupId: 'tuned', memberId: 'modern', memberEpoch });
+    await alter('tuned', { [timeout]: '1500', 'consumer.heartbeat.interval.ms': '400' });
+    expect(await beat()).toMatchObject({ heartbeatIntervalMs: 400 });
+    await world.time.advance(2_000);
+    expect(await beat()).toMatchObject({ errorCode: kafkaErrors.UNKNOWN_MEMBER_ID });
+    expect(await run(client.admin.listQueues())).toEqual([]);
+  });
+
+  it('change together with share.* settings, or not at all', async () => {
+    const both = (ms: string, limit: string) =>
+      alter('both', { [timeout]: ms, 'share.delivery.count.limit': limit });
+    expect(await both('1', '3')).toBe(kafkaErrors.INVALID_CONFIG);
+    expect(await both('9000', '0')).toBe(kafkaErrors.INVALID_CONFIG);
+    expect(await explicit('both')).toEqual([]);
+    await both('9000', '3');
+    expect(await explicit('both')).toEqual(['9000', '3']);
   });
 });

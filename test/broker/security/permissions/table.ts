@@ -231,6 +231,8 @@ const grpcRows = [
   ),
   grpc(groupService.describeGroup, { group: 'shared' }, 'describe group shared'),
   grpc(groupService.deleteGroup, { group: 'absent' }, 'delete group absent'),
+  grpc(adminService.alterGroup, { group: 'absent' }, 'alter-configs group absent'),
+  grpc(adminService.describeGroupConfig, { group: 'absent' }, 'describe-configs group absent'),
 
   // The first row creates the queue that later ones use.
   grpc(
@@ -388,7 +390,11 @@ const topics = [
 const absentTopics = [{ name: 'absent', partitions: [{ partitionIndex: 0 }] }];
 const topicConfigs = { resources: [{ resourceType: 2, resourceName: 'absent' }] };
 const brokerConfigs = { resources: [{ resourceType: 4, resourceName: '1' }] };
-const groupConfigs = { resources: [{ resourceType: 32, resourceName: 'idle' }] };
+/** Setting this creates the queue that later rows use. */
+const shareSetting = { name: 'share.delivery.count.limit', value: '3' };
+const groupConfigs = {
+  resources: [{ resourceType: 32, resourceName: 'idle', configs: [shareSetting] }],
+};
 const shareOffsets = { groupId: 'idle', topics: [{ topicName: 'orders', partitions: [{}] }] };
 const member = { groupId: 'absent', memberId: 'm' };
 const poll = { memberId: 'm', rebalanceTimeoutMs: 10_000, topicPartitions: [] };

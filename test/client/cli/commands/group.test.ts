@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
 import {
+  groupConfigCommand,
   groupDescribeCommand,
   groupListCommand,
   groupResetCommand,
@@ -67,5 +68,17 @@ describe('highwater group list and describe', () => {
     for await (const _ of consumer) break;
     const { out } = await runJson(cluster.brokers, groupDescribeCommand, 'billing', '--members');
     expect(JSON.parse(out)).toMatchObject({ clientId: 'invoicer', clientHost: '127.0.0.1' });
+  });
+});
+
+describe('highwater group config', () => {
+  test('sets, shows and resets a setting', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const name = 'consumer.session.timeout.ms';
+    const config = async (...words: string[]) =>
+      (await runText(cluster.brokers, groupConfigCommand, 'billing', ...words)).out;
+    await config('--config', `${name}=10s`);
+    expect(await config()).toMatch(/timeout.ms +10000 +group/);
+    expect(await config('--reset', name)).toMatch(/timeout.ms +45000 +default/);
   });
 });

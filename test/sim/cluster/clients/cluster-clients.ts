@@ -85,7 +85,7 @@ export class ClusterClients {
       (plan, index) =>
         new SimGroup(cluster, { name: `group-${index + 1}`, plan, topics, watermark }),
     );
-    const kafkaTypes = swarm.hasKafkaGroups ? (['classic', 'consumer'] as const) : [];
+    const kafkaTypes = swarm.hasKafkaGroups ? (['classic', 'consumer', 'mixed'] as const) : [];
     this.groups = [...nativeGroups, ...kafkaTypes.map((type) => new SimKafkaGroup(cluster, type))];
     this.operator = new SimOperator(cluster, swarm, checkers.deleted);
     this.churn =

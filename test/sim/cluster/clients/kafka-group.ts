@@ -15,13 +15,20 @@ import type { SimCluster } from '../sim-cluster.ts';
 import { KafkaCoordinatorLink } from './kafka-coordinator-link.ts';
 import {
   type Claim,
+  type KafkaMemberOptions,
   memberTimeoutMs,
+  SimClassicConsumer,
   SimClassicMember,
   type SimKafkaMember,
   SimPollingMember,
 } from './kafka-members.ts';
 
-const memberClasses = { classic: SimClassicMember, consumer: SimPollingMember };
+/** Each new process is one of these, so a mixed group is upgraded and downgraded again and again. */
+const memberClasses = {
+  classic: [SimClassicMember],
+  consumer: [SimPollingMember],
+  mixed: [SimClassicConsumer, SimClassicConsumer, SimPollingMember],
+};
 const slots = [1, 2, 3];
 const stepMs = 100;
 
@@ -110,7 +117,11 @@ export class SimKafkaGroup {
     const link = new KafkaCoordinatorLink(this.#cluster, host, groupId);
     const history: Claim[] = [];
     for (let life = 1; !this.#isStopped; life++) {
-      const member = new memberClasses[this.#type]({
+      const Member = choose<new (options: KafkaMemberOptions) => SimKafkaMember>(
+        random,
+        memberClasses[this.#type],
+      );
+      const member = new Member({
         world,
         link,
         groupId,
@@ -119,6 +130,9 @@ export class SimKafkaGroup {
         instanceId: slot === 1 ? host : null,
         topics: this.#topics,
         partitions: () => this.#partitions(),
+        topicOf: (key) =>
+          this.#cluster.partitions().find(({ topic }) => key.startsWith(topic.topicId))?.topic
+            .name ?? '',
       });
       this.#members.set(slot, member);
       await this.#live(member, random, history);

@@ -1,6 +1,12 @@
 /** Minimal members of Kafka's two group protocols. They own partitions and commit, but do not fetch. */
 
 import {
+  decodeAssignment,
+  decodeOwned,
+  encodeAssignment,
+  type NamedPartitions,
+} from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
+import {
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
@@ -16,6 +22,7 @@ import {
   syncGroupApi,
 } from '../../../../proto/kafka/messages/groups.ts';
 import { topicId } from '../../../../proto/model/ids.ts';
+import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
 import type { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import type { World } from '../../world.ts';
 import type { KafkaCoordinatorLink } from './kafka-coordinator-link.ts';
@@ -30,6 +37,7 @@ export interface KafkaMemberOptions {
   readonly instanceId: string | null;
   readonly topics: readonly string[];
   readonly partitions: () => readonly PartitionKey[];
+  readonly topicOf: (partition: PartitionKey) => string;
 }
 
 /** A partition, with the identity under which a member has owned it. */
@@ -103,34 +111,40 @@ export abstract class SimKafkaMember {
     return verdict;
   }
 
+  /** Moves to the generation or epoch of a response, with the partitions that the member owns. */
+  protected advance(epoch: number): void {
+    for (const key of this.owned) this.options.checker.kept(key, this.memberId, this.epoch, epoch);
+    this.epoch = epoch;
+  }
+
   protected own(partitions: readonly PartitionKey[]): void {
     this.owned = partitions;
     for (const key of partitions) this.options.checker.assigned(key, this.memberId, this.epoch);
   }
 }
 
-export class SimClassicMember extends SimKafkaMember {
-  #mustJoin = true;
-  #proposals = 0;
+abstract class SimJoiningMember extends SimKafkaMember {
+  protected mustJoin = true;
   /** A leader asks for a rebalance when this is no longer the number of partitions. */
-  #assignedCount: number | undefined;
+  protected assignedCount: number | undefined;
 
   async step(): Promise<void> {
     const { link, partitions } = this.options;
-    if (this.#assignedCount !== undefined && this.#assignedCount !== partitions().length)
-      this.#mustJoin = true;
-    if (this.#mustJoin) return this.#join();
-    const verdict = this.verdict('heartbeat', await link.send(heartbeatApi, this.#sender));
-    this.#mustJoin = verdict !== undefined && verdict !== 'NONE';
+    if (this.assignedCount !== undefined && this.assignedCount !== partitions().length)
+      this.mustJoin = true;
+    if (this.mustJoin) return this.join();
+    const verdict = this.verdict('heartbeat', await link.send(heartbeatApi, this.sender));
+    this.mustJoin = verdict !== undefined && verdict !== 'NONE';
+    if (this.mustJoin && verdict !== 'REBALANCE_IN_PROGRESS') this.owned = [];
   }
 
   async leave(): Promise<boolean> {
     const { link, groupId, instanceId } = this.options;
-    if (instanceId === null) await link.send(leaveGroupApi, { groupId, members: [this.#sender] });
+    if (instanceId === null) await link.send(leaveGroupApi, { groupId, members: [this.sender] });
     return true;
   }
 
-  get #sender() {
+  protected get sender() {
     const { groupId, instanceId } = this.options;
     return {
       groupId,
@@ -140,13 +154,20 @@ export class SimClassicMember extends SimKafkaMember {
     };
   }
 
-  async #join(): Promise<void> {
+  protected abstract join(): Promise<void>;
+}
+
+/** An eager member whose protocol is opaque to the coordinator. */
+export class SimClassicMember extends SimJoiningMember {
+  #proposals = 0;
+
+  protected async join(): Promise<void> {
     const { link, checker, name } = this.options;
     this.owned = [];
     const metadata = `${name} from generation ${this.epoch}`;
     checker.joinSent(metadata);
     const joined = await link.send(joinGroupApi, {
-      ...this.#sender,
+      ...this.sender,
       sessionTimeoutMs: memberTimeoutMs,
       rebalanceTimeoutMs: memberTimeoutMs,
       protocolType: 'simulated',
@@ -173,15 +194,85 @@ export class SimClassicMember extends SimKafkaMember {
       const share = all.filter((_, at) => (at + this.epoch) % members.length === index);
       return { memberId, assignment: Buffer.from([...header, ...share].join(' ')) };
     });
-    const synced = await link.send(syncGroupApi, { ...this.#sender, assignments });
+    const synced = await link.send(syncGroupApi, { ...this.sender, assignments });
     if (this.verdict('sync', synced) !== 'NONE') return;
     const [generation = '', author = '', count, ...share] = String(synced?.assignment).split(' ');
     checker.agree(this.epoch, 'number', String(this.epoch));
     checker.agree(this.epoch, 'number', generation);
     checker.agree(this.epoch, 'assignment', author);
-    this.#assignedCount = members.length > 0 ? Number(count) : undefined;
-    this.#mustJoin = false;
+    this.assignedCount = members.length > 0 ? Number(count) : undefined;
+    this.mustJoin = false;
     this.own(share as PartitionKey[]);
+  }
+}
+
+/** A classic consumer, which can share a group with KIP-848 members. It is cooperative unless static. */
+export class SimClassicConsumer extends SimJoiningMember {
+  /** The latest assignment. The member keeps its other partitions until it rejoins. */
+  #assigned: readonly PartitionKey[] = [];
+
+  protected async join(): Promise<void> {
+    const { link, topics, instanceId, world, groupId } = this.options;
+    this.owned = this.owned.filter((key) => instanceId === null && this.#assigned.includes(key));
+    const metadata = encodeCooperativeSubscription(topics, this.#toNamed(this.owned));
+    const joined = await link.send(joinGroupApi, {
+      ...this.sender,
+      sessionTimeoutMs: memberTimeoutMs,
+      rebalanceTimeoutMs: memberTimeoutMs,
+      protocolType: 'consumer',
+      protocols: [{ name: 'cooperative-sticky', metadata }],
+    });
+    const verdict = this.verdict('join', joined);
+    if (joined === undefined || verdict !== 'NONE') {
+      // A join that arrived after its retry would misreport what the member owns, so it starts afresh.
+      this.memberId = verdict === 'MEMBER_ID_REQUIRED' ? (joined?.memberId ?? '') : '';
+      this.owned = [];
+      return;
+    }
+    world.reach(`${groupId} joined ${joined.leader === '' ? 'without' : 'with'} a leader`);
+    this.memberId = joined.memberId;
+    this.advance(joined.generationId);
+    this.assignedCount = joined.members.length > 0 ? this.options.partitions().length : undefined;
+    const synced = await link.send(syncGroupApi, {
+      ...this.sender,
+      assignments: this.#assign(joined.members),
+    });
+    if (this.verdict('sync', synced) !== 'NONE' || synced === undefined) return;
+    this.#assigned = this.#toKeys(decodeAssignment(synced.assignment));
+    this.own([...new Set([...this.owned, ...this.#assigned])]);
+    // A restarted static leader cannot tell which partitions its predecessor knew of.
+    this.mustJoin = this.owned.length > this.#assigned.length || joined.skipAssignment;
+  }
+
+  /** Leaves a partition unassigned until its owner has released it. */
+  #assign(members: readonly { readonly memberId: string; readonly metadata: Buffer }[]) {
+    const owned = members.map(({ metadata }) => this.#toKeys(decodeOwned(metadata)));
+    return members.map(({ memberId }, index) => {
+      const taken = owned.filter((_, other) => other !== index).flat();
+      const share = this.options
+        .partitions()
+        .filter((key, at) => at % members.length === index && !taken.includes(key));
+      return { memberId, assignment: encodeAssignment(this.#toNamed(share)) };
+    });
+  }
+
+  #toNamed(keys: readonly PartitionKey[]): NamedPartitions[] {
+    return keys.map((key) => ({
+      topic: this.options.topicOf(key),
+      partitions: [parsePartitionKey(key).partition],
+    }));
+  }
+
+  #toKeys(named: readonly NamedPartitions[] = []): PartitionKey[] {
+    return this.options
+      .partitions()
+      .filter((key) =>
+        named.some(
+          ({ topic, partitions }) =>
+            topic === this.options.topicOf(key) &&
+            partitions.includes(parsePartitionKey(key).partition),
+        ),
+      );
   }
 }
 
@@ -212,7 +303,7 @@ export class SimPollingMember extends SimKafkaMember {
     this.#reported = verdict === 'NONE' ? this.owned : undefined;
     if (response === undefined || verdict === undefined) return;
     if (verdict !== 'NONE') return this.#reset();
-    this.epoch = response.memberEpoch;
+    this.advance(response.memberEpoch);
     this.#assigned =
       response.assignment?.topicPartitions.flatMap((topic) =>
         topic.partitions.map((index) => partitionKey(topicId(topic.topicId), index)),

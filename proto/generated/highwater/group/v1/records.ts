@@ -9,7 +9,7 @@ import { Position } from '../../../highwater/v1/common.ts';
 export interface GroupRecord {
   /** Format version. A coordinator does not load a log with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | { readonly kind: 'shareMember'; readonly value: ShareMemberState } | undefined;
+  readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'wait'; readonly value: MemberWait } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | { readonly kind: 'shareMember'; readonly value: ShareMemberState } | undefined;
 }
 
 export const GroupRecord = {
@@ -19,6 +19,7 @@ export const GroupRecord = {
     if (message.body?.kind === 'member') MemberState.write(message.body.value, writer.uint32(26).fork()).ldelim();
     if (message.body?.kind === 'offset') CommittedOffset.write(message.body.value, writer.uint32(34).fork()).ldelim();
     if (message.body?.kind === 'pendingOffset') PendingOffset.write(message.body.value, writer.uint32(42).fork()).ldelim();
+    if (message.body?.kind === 'wait') MemberWait.write(message.body.value, writer.uint32(50).fork()).ldelim();
     if (message.body?.kind === 'classicMember') ClassicMemberState.write(message.body.value, writer.uint32(82).fork()).ldelim();
     if (message.body?.kind === 'shareMember') ShareMemberState.write(message.body.value, writer.uint32(162).fork()).ldelim();
     return writer;
@@ -37,6 +38,7 @@ export const GroupRecord = {
         case 26: body_ = { kind: 'member', value: MemberState.read(reader, beginNested(reader)) }; break;
         case 34: body_ = { kind: 'offset', value: CommittedOffset.read(reader, beginNested(reader)) }; break;
         case 42: body_ = { kind: 'pendingOffset', value: PendingOffset.read(reader, beginNested(reader)) }; break;
+        case 50: body_ = { kind: 'wait', value: MemberWait.read(reader, beginNested(reader)) }; break;
         case 82: body_ = { kind: 'classicMember', value: ClassicMemberState.read(reader, beginNested(reader)) }; break;
         case 162: body_ = { kind: 'shareMember', value: ShareMemberState.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
@@ -138,6 +140,8 @@ export interface ClassicMemberState {
   readonly rebalanceTimeoutMs: number;
   readonly protocols: readonly ClassicProtocol[];
   readonly assignment: Buffer;
+  /** Present from the downgrade of a mixed group until the next assignment. */
+  readonly downgraded?: Downgrade | undefined;
 }
 
 export const ClassicMemberState = {
@@ -149,6 +153,7 @@ export const ClassicMemberState = {
     if (message.rebalanceTimeoutMs !== 0) writer.uint32(40).uint32(message.rebalanceTimeoutMs);
     for (const item of message.protocols) ClassicProtocol.write(item, writer.uint32(50).fork()).ldelim();
     if (message.assignment.length > 0) writer.uint32(58).bytes(message.assignment);
+    if (message.downgraded !== undefined) Downgrade.write(message.downgraded, writer.uint32(66).fork()).ldelim();
     return writer;
   },
   encode(message: ClassicMemberState): readonly Uint8Array[] {
@@ -162,6 +167,7 @@ export const ClassicMemberState = {
     let rebalanceTimeoutMs_: number = 0;
     const protocols_: ClassicProtocol[] = [];
     let assignment_: Buffer = noBytes;
+    let downgraded_: Downgrade | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -172,14 +178,83 @@ export const ClassicMemberState = {
         case 40: rebalanceTimeoutMs_ = reader.uint32(); break;
         case 50: checkListLimit(protocols_.length, 'protocols'); protocols_.push(ClassicProtocol.read(reader, beginNested(reader))); break;
         case 58: assignment_ = countValue(asBuffer(reader.bytes())); break;
+        case 66: downgraded_ = Downgrade.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { instanceId: instanceId_, clientId: clientId_, clientHost: clientHost_, sessionTimeoutMs: sessionTimeoutMs_, rebalanceTimeoutMs: rebalanceTimeoutMs_, protocols: protocols_, assignment: assignment_ };
+    return { instanceId: instanceId_, clientId: clientId_, clientHost: clientHost_, sessionTimeoutMs: sessionTimeoutMs_, rebalanceTimeoutMs: rebalanceTimeoutMs_, protocols: protocols_, assignment: assignment_, downgraded: downgraded_ };
   },
   decode(bytes: Uint8Array): ClassicMemberState {
     return decodeMessage('ClassicMemberState', bytes, (reader) => ClassicMemberState.read(reader, reader.len));
+  },
+};
+
+/** While the group is in `generation`, the member states its former member epoch instead. */
+export interface Downgrade {
+  readonly generation: number;
+  readonly epoch: number;
+}
+
+export const Downgrade = {
+  write(message: Downgrade, writer: Writer): Writer {
+    if (message.generation !== 0) writeVarint64(writer.uint32(8), 'uint64', message.generation);
+    if (message.epoch !== 0) writeVarint64(writer.uint32(16), 'uint64', message.epoch);
+    return writer;
+  },
+  encode(message: Downgrade): readonly Uint8Array[] {
+    return [Downgrade.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): Downgrade {
+    let generation_: number = 0;
+    let epoch_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: generation_ = readVarint64(reader, 'uint64', 'generation'); break;
+        case 16: epoch_ = readVarint64(reader, 'uint64', 'epoch'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { generation: generation_, epoch: epoch_ };
+  },
+  decode(bytes: Uint8Array): Downgrade {
+    return decodeMessage('Downgrade', bytes, (reader) => Downgrade.read(reader, reader.len));
+  },
+};
+
+/** How much of a member's session timeout and rebalance timeout earlier coordinators have used up. */
+export interface MemberWait {
+  readonly silentMs: number;
+  readonly lateMs: number;
+}
+
+export const MemberWait = {
+  write(message: MemberWait, writer: Writer): Writer {
+    if (message.silentMs !== 0) writer.uint32(8).uint32(message.silentMs);
+    if (message.lateMs !== 0) writer.uint32(16).uint32(message.lateMs);
+    return writer;
+  },
+  encode(message: MemberWait): readonly Uint8Array[] {
+    return [MemberWait.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): MemberWait {
+    let silentMs_: number = 0;
+    let lateMs_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: silentMs_ = reader.uint32(); break;
+        case 16: lateMs_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { silentMs: silentMs_, lateMs: lateMs_ };
+  },
+  decode(bytes: Uint8Array): MemberWait {
+    return decodeMessage('MemberWait', bytes, (reader) => MemberWait.read(reader, reader.len));
   },
 };
 
@@ -268,7 +343,7 @@ export interface MemberState {
   readonly held: readonly HeldPartition[];
   /** The member's assignment once the rebalance completes. */
   readonly target: readonly PartitionKey[];
-  /** Present if the member uses Kafka's consumer protocol (KIP-848). */
+  /** Present if the member uses one of Kafka's protocols. */
   readonly polling?: PollingState | undefined;
   /** Present if ACLs limit the topics that the pattern matches. */
   readonly subscriber?: SubscriberState | undefined;
@@ -366,6 +441,8 @@ export interface PollingState {
   readonly isAway: boolean;
   readonly rebalanceTimeoutMs: number;
   readonly clientHost: string;
+  /** Present for a classic member of a mixed group. */
+  readonly classic?: MixedState | undefined;
 }
 
 export const PollingState = {
@@ -375,6 +452,7 @@ export const PollingState = {
     if (message.isAway) writer.uint32(24).bool(message.isAway);
     if (message.rebalanceTimeoutMs !== 0) writer.uint32(32).uint32(message.rebalanceTimeoutMs);
     if (message.clientHost.length > 0) writer.uint32(42).string(message.clientHost);
+    if (message.classic !== undefined) MixedState.write(message.classic, writer.uint32(50).fork()).ldelim();
     return writer;
   },
   encode(message: PollingState): readonly Uint8Array[] {
@@ -386,6 +464,7 @@ export const PollingState = {
     let isAway_: boolean = false;
     let rebalanceTimeoutMs_: number = 0;
     let clientHost_: string = '';
+    let classic_: MixedState | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -394,14 +473,48 @@ export const PollingState = {
         case 24: isAway_ = reader.bool(); break;
         case 32: rebalanceTimeoutMs_ = reader.uint32(); break;
         case 42: clientHost_ = countValue(reader.string()); break;
+        case 50: classic_ = MixedState.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { epoch: epoch_, previousEpoch: previousEpoch_, isAway: isAway_, rebalanceTimeoutMs: rebalanceTimeoutMs_, clientHost: clientHost_ };
+    return { epoch: epoch_, previousEpoch: previousEpoch_, isAway: isAway_, rebalanceTimeoutMs: rebalanceTimeoutMs_, clientHost: clientHost_, classic: classic_ };
   },
   decode(bytes: Uint8Array): PollingState {
     return decodeMessage('PollingState', bytes, (reader) => PollingState.read(reader, reader.len));
+  },
+};
+
+export interface MixedState {
+  readonly protocols: readonly string[];
+  readonly owesJoin: boolean;
+}
+
+export const MixedState = {
+  write(message: MixedState, writer: Writer): Writer {
+    for (const item of message.protocols) writer.uint32(10).string(item);
+    if (message.owesJoin) writer.uint32(16).bool(message.owesJoin);
+    return writer;
+  },
+  encode(message: MixedState): readonly Uint8Array[] {
+    return [MixedState.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): MixedState {
+    const protocols_: string[] = [];
+    let owesJoin_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(protocols_.length, 'protocols'); protocols_.push(countLongName(countValue(reader.string()))); break;
+        case 16: owesJoin_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { protocols: protocols_, owesJoin: owesJoin_ };
+  },
+  decode(bytes: Uint8Array): MixedState {
+    return decodeMessage('MixedState', bytes, (reader) => MixedState.read(reader, reader.len));
   },
 };
 

@@ -40,7 +40,7 @@ export const ElectionCause = {
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'brokerDegradationChanged'; readonly value: BrokerDegradationChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'brokerDegradationChanged'; readonly value: BrokerDegradationChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | { readonly kind: 'groupConfigChanged'; readonly value: GroupConfigChanged } | undefined;
 }
 
 export const MetadataRecord = {
@@ -73,6 +73,7 @@ export const MetadataRecord = {
     if (message.body?.kind === 'quotaChanged') QuotaEntry.write(message.body.value, writer.uint32(346).fork()).ldelim();
     if (message.body?.kind === 'queueChanged') QueueChanged.write(message.body.value, writer.uint32(418).fork()).ldelim();
     if (message.body?.kind === 'queueDeleted') QueueDeleted.write(message.body.value, writer.uint32(426).fork()).ldelim();
+    if (message.body?.kind === 'groupConfigChanged') GroupConfigChanged.write(message.body.value, writer.uint32(482).fork()).ldelim();
     return writer;
   },
   encode(message: MetadataRecord): readonly Uint8Array[] {
@@ -112,6 +113,7 @@ export const MetadataRecord = {
         case 346: body_ = { kind: 'quotaChanged', value: QuotaEntry.read(reader, beginNested(reader)) }; break;
         case 418: body_ = { kind: 'queueChanged', value: QueueChanged.read(reader, beginNested(reader)) }; break;
         case 426: body_ = { kind: 'queueDeleted', value: QueueDeleted.read(reader, beginNested(reader)) }; break;
+        case 482: body_ = { kind: 'groupConfigChanged', value: GroupConfigChanged.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -1296,5 +1298,48 @@ export const UserChanged = {
   },
   decode(bytes: Uint8Array): UserChanged {
     return decodeMessage('UserChanged', bytes, (reader) => UserChanged.read(reader, reader.len));
+  },
+};
+
+/** All explicit settings of a consumer group after the change. */
+export interface GroupConfigChanged {
+  readonly group: string;
+  readonly config: ReadonlyMap<string, string>;
+}
+
+export const GroupConfigChanged = {
+  write(message: GroupConfigChanged, writer: Writer): Writer {
+    if (message.group.length > 0) writer.uint32(10).string(message.group);
+    for (const [key, value] of message.config) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: GroupConfigChanged): readonly Uint8Array[] {
+    return [GroupConfigChanged.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): GroupConfigChanged {
+    let group_: string = '';
+    const config_: Map<string, string> = new Map();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: group_ = countValue(reader.string()); break;
+        case 18: {
+          checkListLimit(config_.size, 'config'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
+        }
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { group: group_, config: config_ };
+  },
+  decode(bytes: Uint8Array): GroupConfigChanged {
+    return decodeMessage('GroupConfigChanged', bytes, (reader) => GroupConfigChanged.read(reader, reader.len));
   },
 };
