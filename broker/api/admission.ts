@@ -3,6 +3,7 @@
  * the node-wide memory limits and request metrics. A broker has one, shared by all listeners.
  */
 
+import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
 import { operationsByResourceType, type ResourceType } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
@@ -17,7 +18,7 @@ import type { Authorizer, Operation, Resource } from '../security/authorizer.ts'
 import { type HostedPartitions, noTopicId } from './hosted-partitions.ts';
 import { Quotas } from './quotas.ts';
 import type { RequestContext } from './request.ts';
-import { LatencyHistogram, type TrafficStats } from './traffic.ts';
+import { type TrafficStats } from './traffic.ts';
 
 export interface AdmissionOptions {
   readonly access: AccessControl;

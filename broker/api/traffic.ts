@@ -2,7 +2,7 @@
  * Client traffic statistics since start-up, read by `/metrics` and the web console. They are
  * updated per message, never per record, to keep the data path fast.
  */
-import { latencyBucketsMs } from '../../proto/console/latency-buckets.ts';
+import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
@@ -82,19 +82,5 @@ export class TrafficStats {
       this.#topics.set(topicId, topic);
     }
     return topic;
-  }
-}
-
-export class LatencyHistogram {
-  readonly bounds = latencyBucketsMs;
-  /** Observations per bucket. The last bucket has no upper bound. */
-  readonly counts: number[] = Array.from({ length: latencyBucketsMs.length + 1 }, () => 0);
-  sum = 0;
-
-  observe(ms: number): void {
-    let index = 0;
-    while (index < latencyBucketsMs.length && ms > (latencyBucketsMs[index] ?? 0)) index++;
-    this.counts[index] = (this.counts[index] ?? 0) + 1;
-    this.sum += ms;
   }
 }

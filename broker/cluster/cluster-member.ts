@@ -9,6 +9,7 @@
 
 import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { describeDegradation } from '../../proto/model/degradation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
@@ -70,6 +71,8 @@ export class ClusterMember {
   };
   #replicas: 'closed' | 'opening' | 'open' = 'closed';
   #catchUp: StartupCatchUp | undefined;
+  #isDiskSlow = false;
+  #degradedFor: string | undefined;
 
   constructor(options: ClusterMemberOptions, listener: ClusterListener) {
     const { endpoint, clock, logger, nodeId, controllers, voters = [] } = options;
@@ -159,6 +162,13 @@ export class ClusterMember {
       onFenced: (isFenced) => logFencing(logger, isFenced, this.membership.isStopping),
       onActiveController: () => this.#onActiveController(),
       onCommitted: (committed) => this.#metadata.onCommitted(committed),
+      onDiskAdvice: ({ wantsDiskProbe, isDiskSlow }) => {
+        if (wantsDiskProbe) this.#options.logs.probeDisk();
+        if (isDiskSlow === this.#isDiskSlow) return;
+        this.#isDiskSlow = isDiskSlow;
+        if (isDiskSlow) this.#followActiveController();
+        else if (this.#isController) this.#metadata.switchTo(nodeId);
+      },
       onTime: (sample) => time.observe(sample),
       onStorageStamp: (stamp) => void this.#registration.saveStorageStamp(stamp).catch(fail),
       onSuperseded: () => fail(supersededError(nodeId)),
@@ -173,8 +183,20 @@ export class ClusterMember {
     this.#catchUp?.onImage(image);
     if (this.#replicas === 'open') this.#listener.updateReplicas(image);
     else this.#maybeOpenReplicas(image);
+    this.#logDegradation(image);
     this.membership.applied(image.revision);
     this.#listener.onChange();
+  }
+
+  #logDegradation(image: MetadataImage): void {
+    const { nodeId, logger } = this.#options;
+    const cause = image.brokers.get(nodeId)?.degradation?.cause;
+    if (cause === this.#degradedFor || !this.#registration.isCoveredBy(image)) return;
+    this.#degradedFor = cause;
+    if (cause === undefined)
+      return logger.info('node-restored', 'This broker is no longer degraded.');
+    const message = `The cluster is routing around this broker, because ${describeDegradation(cause)}.`;
+    logger.warn('node-degraded', message, { cause });
   }
 
   #maybeOpenReplicas(image: MetadataImage): void {
@@ -220,10 +242,16 @@ export class ClusterMember {
   #onActiveController(): void {
     this.#listener.onChange();
     this.#listener.onActiveController();
-    // A standby publishes a change only after its own flush. Following one would make every
-    // failover wait for a slow disk that the quorum itself does not wait for.
+    if (!this.#isController || this.#isDiskSlow) this.#followActiveController();
+  }
+
+  /**
+   * Takes the metadata from the active controller. A standby publishes a change only after its own
+   * flush, so following one makes every failover wait for a disk that the quorum does not wait for.
+   */
+  #followActiveController(): void {
     const active = this.membership.activeController;
-    if (active !== undefined && !this.#isController) this.#metadata.switchTo(active);
+    if (active !== undefined) this.#metadata.switchTo(active);
   }
 
   get #isController(): boolean {

@@ -62,6 +62,8 @@ export interface MembershipListener {
   /** The active controller reported its committed revision. */
   onCommitted(revision: Revision): void;
   onTime(sample: ClockSample): void;
+  /** What a controller makes of the brokers' disks. */
+  onDiskAdvice(advice: Pick<HeartbeatResponse, 'wantsDiskProbe' | 'isDiskSlow'>): void;
   /** The controller issued a storage stamp, to be persisted and echoed in later heartbeats. */
   onStorageStamp(stamp: number): void;
   /** A later incarnation of this node has registered, so this process must exit. */
@@ -338,6 +340,8 @@ export class MembershipDriver {
     if (isActive) listener.onCommitted(revision);
     if (isActive && nextStorageStamp > 0) listener.onStorageStamp(nextStorageStamp);
     this.#step({ kind: 'heartbeat-response', from, sentMs, nowMs: clock.now(), response });
+    // During a quorum election any controller counts, since it needs to know which voter is slow.
+    if (!this.#isClosed && from === (this.#state.active ?? from)) listener.onDiskAdvice(response);
   }
 }
 

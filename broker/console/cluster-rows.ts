@@ -204,6 +204,7 @@ function nodeRows(sample: ClusterSample): NodeRow[] {
       rack: broker?.rack ?? '',
       state: broker?.state ?? 'controller',
       intent: broker?.intent ?? '',
+      degradation: broker?.degradation,
       voter: voterStatus(sample, id),
       leaders: hosting?.leaders ?? 0,
       replicas: hosting?.replicas ?? 0,

@@ -11,6 +11,7 @@ import { ReachabilityMonitor } from '../../controller/api/reachability-monitor.t
 import { VoterChanges } from '../../controller/api/voter-changes.ts';
 import { EventJournal, recordControllerElections } from '../../controller/events/event-journal.ts';
 import { JournalFollower } from '../../controller/events/journal-follower.ts';
+import { type DiskSlack } from '../../controller/raft/core/inputs.ts';
 import { isVoterIn, type Voter, voterId } from '../../controller/raft/core/voter.ts';
 import { resignLeadership, whenActive, whenRemoved } from '../../controller/raft/leadership.ts';
 import { Quorum } from '../../controller/raft/quorum.ts';
@@ -20,6 +21,11 @@ import { raftTiming, snapshotSizes } from '../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../controller/raft/transport.ts';
 import { bootstrapCluster } from '../../controller/state/bootstrap.ts';
 import { ClusterMonitor, probeBroker } from '../../controller/state/cluster-monitor.ts';
+import {
+  claimFasterController,
+  type DegradationOptions,
+  quorumSlack,
+} from '../../controller/state/core/brokers/degradation.ts';
 import { DecisionQueue } from '../../controller/state/decision-queue.ts';
 import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import { quorumMetadataLog } from '../../controller/state/quorum-metadata-log.ts';
@@ -54,6 +60,7 @@ export interface ControllerRoleOptions {
   readonly directory: DataDirectory;
   readonly sessionMs: number;
   readonly electionMs: number;
+  readonly degradation: DegradationOptions;
   readonly autoRepairAfterMs: number;
   onFailure(error: unknown): void;
 }
@@ -87,7 +94,9 @@ export class ControllerRole {
     const { runtime, endpoint, nodeId, storageId, sessionMs } = options;
     const { clock, logger } = runtime;
     const state = new MetadataStateMachine(logger);
-    const quorum = createQuorum(options, store, state);
+    const quorum = createQuorum(options, store, state, () =>
+      quorumSlack(this.#monitor.maintenance.degradation, state.image, nodeId),
+    );
     const journal = new EventJournal({ clock, logger });
     const queue = new DecisionQueue(quorumMetadataLog(quorum, state, journal, clock));
     const monitor = new ClusterMonitor({
@@ -97,6 +106,8 @@ export class ControllerRole {
       clock,
       logger,
       sessionMs,
+      degradation: options.degradation,
+      onActiveTick: () => this.#resignIfSlow(options),
       fenceBatchSize: runtime.partitionsAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
@@ -205,6 +216,26 @@ export class ControllerRole {
     this.quorum.stop();
   }
 
+  #resignIfSlow({ nodeId, electionMs, runtime }: ControllerRoleOptions): void {
+    const successor = claimFasterController(this.#monitor.maintenance.degradation, nodeId, () => {
+      const { status } = this.quorum;
+      const silent = unresponsiveVoters(status, electionMs);
+      return status.voters.map((voter) => voter.nodeId).filter((node) => !silent.includes(node));
+    });
+    if (successor === undefined) return;
+    const event = {
+      kind: 'controller-slow',
+      subject: `controller ${nodeId}`,
+      reason: 'its disk is slow; transferring quorum leadership',
+      details: { successor },
+    } as const;
+    this.#journal.add([event], this.image.revision);
+    this.quorum.transferTo(successor).catch((error: unknown) => {
+      const message = 'Failed to transfer quorum leadership to a controller with a faster disk.';
+      runtime.logger.warn('controller-transfer-failed', message, { successor, error });
+    });
+  }
+
   #serveControlRequests(options: ControllerRoleOptions, queue: DecisionQueue): ConnectedNodes {
     const { runtime, endpoint, nodeId, clusterId, storageId, sessionMs, electionMs } = options;
     const { clock, logger, random } = runtime;
@@ -257,6 +288,7 @@ function createQuorum(
   options: ControllerRoleOptions,
   store: RaftStore,
   state: MetadataStateMachine,
+  slack: () => DiskSlack | undefined,
 ): Quorum {
   const { runtime, endpoint, nodeId, storageId, electionMs } = options;
   const { clock, random, logger, snapshots = snapshotSizes } = runtime;
@@ -270,6 +302,7 @@ function createQuorum(
     random,
     logger,
     timing: raftTiming(electionMs, snapshots),
+    slack,
     snapshotEveryBytes: snapshots.everyBytes,
     freeBytes: () => options.directory.fs.freeBytes(options.directory.path),
     onFatal: (error) => options.onFailure(error),

@@ -243,6 +243,7 @@ class NodeLifecycle {
       runtime: this.#runtime,
       store: context.stores.meta,
       quorum,
+      degradation: this.#config.degradation,
       sessionMs,
       electionMs,
       autoRepairAfterMs: this.#config.autoRepairAfterMs,

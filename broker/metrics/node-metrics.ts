@@ -6,6 +6,7 @@ import {
   partitionMinIsr,
 } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
+import { degradationCauses } from '../../proto/model/degradation.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { usageByTopic } from '../api/admin/log-usage.ts';
 import type { TopicTraffic, TrafficStats } from '../api/traffic.ts';
@@ -47,6 +48,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   );
   addReplicationMetrics(registry, node);
   addDiskGauges(registry, node);
+  addDegradationMetrics(registry, node);
   addCompactionMetrics(registry, node);
   addScrubCounters(registry, node);
   registry.gauge(
@@ -131,10 +133,38 @@ function addDiskGauges(registry: MetricsRegistry, node: NodeView): void {
     const space = node.maintenance()?.space;
     return space === undefined ? [] : [[{}, space.freeBytes]];
   });
+  registry.gauge('highwater_disk_total_bytes', 'Size of the log disk.', () => {
+    const space = node.maintenance()?.space;
+    return space === undefined ? [] : [[{}, space.totalBytes]];
+  });
   registry.gauge(
     'highwater_disk_full',
     '1 if writes are rejected because the disk is full or would drop below disk-reserve-bytes, else 0.',
     () => Number(node.maintenance()?.space.isOutOfSpace ?? false),
+  );
+}
+
+function addDegradationMetrics(registry: MetricsRegistry, node: NodeView): void {
+  registry.histogram(
+    'highwater_flush_duration_seconds',
+    'Latency of completed log flushes.',
+    () => {
+      const histogram = node.maintenance()?.flushLatency.histogram;
+      return histogram === undefined ? [] : [[{}, inSeconds(histogram)]];
+    },
+  );
+  registry.gauge(
+    'highwater_flush_current_seconds',
+    'Latency of the last log flush, or the age of one in flight if that is greater. 0 on an idle disk.',
+    () => (node.maintenance()?.flushLatency.currentMs ?? 0) / 1_000,
+  );
+  registry.gauge(
+    'highwater_broker_degraded',
+    '1 while the cluster routes around this broker, probation included, by cause: full-disk, slow-disk or flapping.',
+    () => {
+      const current = node.image()?.brokers.get(node.nodeId)?.degradation?.cause;
+      return degradationCauses.map((cause) => [{ cause }, Number(cause === current)]);
+    },
   );
 }
 

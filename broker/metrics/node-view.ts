@@ -95,7 +95,9 @@ export interface NodeView {
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
   /** Undefined until the node hosts replicas. */
-  maintenance(): Pick<LogMaintenance, 'counts' | 'compaction' | 'space'> | undefined;
+  maintenance():
+    | Pick<LogMaintenance, 'counts' | 'compaction' | 'flushLatency' | 'space'>
+    | undefined;
   /** How long each kind of backup is overdue. Empty without remote storage. */
   backupLags(): readonly (readonly [kind: string, lagMs: number])[];
   isReady(): boolean;

@@ -52,6 +52,7 @@ const scrubBytesPerLog = 512 * 1024;
 const diskCheckMs = 1_000;
 /** How often failed replicas and files with read errors are checked. */
 const healthCheckMs = 5_000;
+const deletionCheckMs = 10_000;
 /** The space that a failed replica needs in order to be reopened. */
 const minReopenBytes = 1024 * 1024;
 const replicasPerSlice = 500;
@@ -115,6 +116,7 @@ export class LogMaintenance {
     this.#every(diskCheckMs, () => this.#checkDiskSpace());
     this.#every(healthCheckMs, () => this.#isDiskFull && this.#runTask(this.#diskFullRetention));
     this.#every(healthCheckMs, () => this.#reopenRecovered());
+    this.#every(deletionCheckMs, () => this.#reopenForDeletions());
     this.#every(healthCheckMs, () => this.#runTask(this.#urgentScrub, this.#unhealthyReplicas()));
     const throttle = this.#scrubThrottle;
     if (throttle === undefined) return;
@@ -142,6 +144,10 @@ export class LogMaintenance {
       this.#retentionDue.clear();
       void this.#runTask(this.#retention, due);
     });
+  }
+
+  get flushLatency(): LogDirectory['flushLatency'] {
+    return this.#options.logs.flushLatency;
   }
 
   /** The free space on the log disk. */
@@ -215,6 +221,19 @@ export class LogMaintenance {
       const isNeededForElection =
         rejection === 'DISK_FULL' && driver.state.metadata?.leader === undefined;
       if (rejection === undefined || isNeededForElection) this.#options.onRecoverable(driver);
+    }
+  }
+
+  /**
+   * Reopens the followers that a full disk has stopped, so that they learn of record deletions, which
+   * may free that disk. Otherwise they stop again at their first append.
+   */
+  #reopenForDeletions(): void {
+    for (const driver of this.#unhealthyReplicas()) {
+      const { log, isInIsr } = driver;
+      if (!hasFailedLog(driver) || isInIsr || log.corruptFiles.hasQueued || log.bytes === 0)
+        continue;
+      if (log.checkAppend(minReopenBytes) === 'DISK_FULL') this.#options.onRecoverable(driver);
     }
   }
 

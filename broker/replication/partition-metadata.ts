@@ -1,7 +1,9 @@
 /** Derives the inputs of a replica and the configuration of its log from the metadata image. */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import {
+  hasDegradedDisk,
   isServing,
+  isSidelined,
   mayJoinIsr,
   partitionMinIsr,
   partitionSemiSyncReplicas,
@@ -30,6 +32,7 @@ export function partitionMetadata(
     partitionEpoch: state.partitionEpoch,
     replicas: sharedReplicas(image, { topic, partition: state }),
     duplicates: findDuplicates(image, state),
+    degraded: findDegraded(image, { topic, partition: state }),
     isr: state.isr,
     elr: state.elr,
     semiSyncMembers: state.semiSyncMembers,
@@ -37,6 +40,17 @@ export function partitionMetadata(
     uncleanEpoch: state.uncleanEpoch,
     settings: sharedSettings(topic, state),
   };
+}
+
+function findDegraded(
+  image: MetadataImage,
+  hosted: HostedPartition,
+): PartitionMetadata['degraded'] {
+  const nodes = hosted.partition.replicas.filter((node) => hasDegradedDisk(image, node));
+  if (nodes.length === 0) return undefined;
+  return new Map(
+    nodes.map((node) => [node, isSidelined(image, hosted, node) ? 'sidelined' : 'needed']),
+  );
 }
 
 /**
@@ -113,13 +127,15 @@ function replicaMetadata(
   };
 }
 
-/** True if a broker's epoch or serving state changed. Ignores the ever-changing storage stamps. */
+/** True if a broker changed in a way that affects ISRs, unlike its ever-changing storage stamp. */
 export function brokersDiffer(before: MetadataImage, after: MetadataImage): boolean {
   return after.brokers
     .changesSince(before.brokers)
     .some(
       ({ key, before: previous, after: current }) =>
         isServing(before, key) !== isServing(after, key) ||
+        previous?.intent !== current?.intent ||
+        previous?.degradation?.cause !== current?.degradation?.cause ||
         previous?.brokerEpoch !== current?.brokerEpoch,
     );
 }

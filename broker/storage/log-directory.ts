@@ -75,8 +75,16 @@ export class LogDirectory {
     return this.#context.space;
   }
 
-  get flushLatency(): Pick<FlushLatency, 'currentMs'> {
+  get flushLatency(): Pick<FlushLatency, 'currentMs' | 'histogram'> {
     return this.#context.flushLatency;
+  }
+
+  /** Brings `flushLatency` up to date if no log has flushed lately. */
+  probeDisk(): void {
+    const { fs, path } = this.#options.directory;
+    void this.#runInBackground(undefined, () =>
+      this.#context.flushLatency.probe(fs, `${path}/flush-probe`),
+    );
   }
 
   /** True while disk I/O hangs. The node should be fenced until it resumes (rule B5.9). */

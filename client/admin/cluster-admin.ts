@@ -34,6 +34,10 @@ export interface BrokerInfo {
   readonly machine?: string | undefined;
   /** Such as `active` or `fenced`, with a suffix during a drain or removal. */
   readonly state: string;
+  /** Set while the cluster routes around the broker: `slow-disk`, `full-disk` or `flapping`. */
+  readonly degraded?: string | undefined;
+  /** Set once that symptom has gone: the whole length of the probation that the broker is serving. */
+  readonly probationMs?: number | undefined;
   /** Identifies the broker's current registration. */
   readonly brokerEpoch: number;
   /** Number of partitions that the broker leads. */

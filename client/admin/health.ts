@@ -1,6 +1,7 @@
 /** Judges the health of a cluster. Only metadata that the quorum has just confirmed counts. */
 
 import { adminService, type RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
+import { describeDegradation } from '../../proto/model/degradation.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateNodeId, validateOptions } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
@@ -23,7 +24,7 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: a node is down, a disk is full, uploads fail, or replicas are out of sync or share a machine.
+   * - `degraded`: a node is down or routed around, a disk is full, uploads fail, or replicas are out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
@@ -83,6 +84,7 @@ export async function checkHealth(
       'stored twice on one machine. Move a broker to another machine, or run "highwater cluster spread"',
     ),
     ...brokers.flat(),
+    ...cluster.brokers.flatMap(degradationProblems),
     ...votes,
   ];
   const notes = [...quorum.repairs.map(describeRepair), ...emptyBrokerNotes(cluster)];
@@ -142,6 +144,15 @@ async function brokerProblems(
       response.failingUploads ?? 0,
       `not being uploaded to remote storage; see "remote-upload-failed" in the log of broker ${nodeId}`,
     ),
+  ];
+}
+
+function degradationProblems({ nodeId, state, degraded, probationMs }: BrokerInfo): string[] {
+  if (degraded === undefined || !state.startsWith('active')) return [];
+  return [
+    probationMs === undefined
+      ? `Broker ${nodeId} is degraded because ${describeDegradation(degraded)}. Other replicas take over where they can.`
+      : `Broker ${nodeId} was degraded (${degraded}), and returns by itself after a probation of ${Math.ceil(probationMs / 1_000)} s.`,
   ];
 }
 

@@ -32,6 +32,7 @@ import type { Quorum } from '../raft/quorum.ts';
 import { unresponsiveVoters } from '../raft/status.ts';
 import type { ClusterMonitor } from '../state/cluster-monitor.ts';
 import { decideAlterPartitions } from '../state/core/alter-partitions.ts';
+import { looksSlow, needsDiskProbes } from '../state/core/brokers/degradation.ts';
 import { decideHeartbeat } from '../state/core/brokers/heartbeat.ts';
 import { decideRegistration } from '../state/core/brokers/registration.ts';
 import { brokerPresence, claimStampRenewal } from '../state/core/brokers/sessions.ts';
@@ -153,7 +154,15 @@ async function heartbeat(
   monitor.recordContact(nodeId, request.brokerEpoch, request);
   const { isActive, term } = quorum.status;
   const wallMs = Math.max(0, clock.wall());
-  const common = { sessionMs, revision: stateMachine.image.revision, term, wallMs };
+  const { degradation } = monitor.maintenance;
+  const common = {
+    sessionMs,
+    revision: stateMachine.image.revision,
+    term,
+    wallMs,
+    wantsDiskProbe: needsDiskProbes(degradation),
+    isDiskSlow: looksSlow(degradation, nodeId),
+  };
   if (!isActive) {
     return {
       ...common,

@@ -15,7 +15,7 @@ import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { ApplyEffect, Effect, PersistEffect, SendEffect } from './core/effects.ts';
-import type { Input, InputBody, VoterChange } from './core/inputs.ts';
+import { type DiskSlack, type Input, type InputBody, type VoterChange } from './core/inputs.ts';
 import { createMember, nextTickAt, step } from './core/raft.ts';
 import type { RaftState, RaftTiming } from './core/state.ts';
 import type { Voter, VoterId } from './core/voter.ts';
@@ -42,6 +42,7 @@ export interface QuorumOptions {
   /** Returns the free space on the store's disk. If omitted, snapshots are assumed to fit. */
   readonly freeBytes?: () => Promise<number>;
   readonly timing: RaftTiming;
+  readonly slack?: () => DiskSlack | undefined;
   /** Take a snapshot after this many bytes of applied entries. */
   readonly snapshotEveryBytes: number;
   /** Called at most once, when the driver has failed. The process must then exit. */
@@ -185,7 +186,12 @@ export class Quorum {
 
   #enqueue(body: InputBody, done?: () => void): void {
     if (this.#isStopped) return;
-    const input = { ...body, now: this.#options.clock.now(), random: this.#randomFraction() };
+    const input = {
+      ...body,
+      now: this.#options.clock.now(),
+      random: this.#randomFraction(),
+      slack: this.#options.slack?.(),
+    };
     this.#queue.push({ input, done });
     if (this.#isRunning) return;
     this.#isRunning = true;

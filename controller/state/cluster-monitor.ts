@@ -14,6 +14,7 @@ import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { type DegradationOptions, observeBrokers } from './core/brokers/degradation.ts';
 import { hasEnded } from './core/brokers/registration.ts';
 import {
   advanceSessionClock,
@@ -51,11 +52,14 @@ export interface ClusterMonitorOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly sessionMs: number;
+  readonly degradation?: DegradationOptions;
   /**
    * Overrides the number of partitions that one metadata change releases from a broker being
    * fenced.
    */
   readonly fenceBatchSize?: number | undefined;
+  /** Called on each tick of the active controller. */
+  readonly onActiveTick?: () => void;
   /** Dials a broker whose connection broke. */
   readonly probe: (broker: BrokerImage) => Promise<ProbeResult>;
 }
@@ -90,6 +94,7 @@ export class ClusterMonitor implements MetadataWatcher {
       ...defaultMaintenanceOptions,
       sessionMs,
       fenceBatchSize,
+      degradation: options.degradation ?? defaultMaintenanceOptions.degradation,
     });
     options.stateMachine.watch(this);
   }
@@ -169,6 +174,7 @@ export class ClusterMonitor implements MetadataWatcher {
   #onImage(image: MetadataImage): void {
     trackImage(this.maintenance, deltaBetween(this.#image, image), this.#options.clock.now());
     this.#image = image;
+    this.#observeBrokers();
     if (this.#options.isActive()) this.#runMaintenance();
   }
 
@@ -179,9 +185,17 @@ export class ClusterMonitor implements MetadataWatcher {
     this.#timer.arm(this.#options.clock.now() + waitMs);
   }
 
-  #tick(): void {
+  #observeBrokers(): void {
     this.#advanceSessionClock();
-    if (this.#options.isActive()) this.#runMaintenance();
+    observeBrokers(this.maintenance.degradation, this.maintenance.sessions, this.#image);
+  }
+
+  #tick(): void {
+    this.#observeBrokers();
+    if (this.#options.isActive()) {
+      this.#options.onActiveTick?.();
+      this.#runMaintenance();
+    }
     this.#scheduleTick();
   }
 

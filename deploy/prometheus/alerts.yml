@@ -30,6 +30,20 @@ groups:
           severity: critical
         annotations:
           summary: "The node is rejecting writes. Add disk space, or lower the retention of a large topic."
+      - alert: HighwaterBrokerDegraded
+        expr: max(highwater_broker_degraded) > 0
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster is routing around a slow, full or flapping broker, with less redundancy. Run highwater cluster health."
+      - alert: HighwaterFlushesSlow
+        expr: max(highwater_flush_current_seconds) > 0.5
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Log flushes take over 500 ms. If most disks are this slow, the cluster cannot route around them."
       - alert: HighwaterNodeCannotReachTheControllerQuorum
         expr: min(highwater_controller_quorum_reachable) < 1
         for: 1m

@@ -25,3 +25,17 @@ export function latencyPercentile(counts: readonly number[], quantile: number): 
   }
   return latencyBucketsMs.at(-1);
 }
+
+export class LatencyHistogram {
+  readonly bounds = latencyBucketsMs;
+  /** Observations per bucket. The last bucket has no upper bound. */
+  readonly counts: number[] = Array.from({ length: latencyBucketsMs.length + 1 }, () => 0);
+  sum = 0;
+
+  observe(ms: number): void {
+    let index = 0;
+    while (index < latencyBucketsMs.length && ms > (latencyBucketsMs[index] ?? 0)) index++;
+    this.counts[index] = (this.counts[index] ?? 0) + 1;
+    this.sum += ms;
+  }
+}

@@ -45,6 +45,8 @@ export interface NodeRow {
   /** The broker's state in the metadata, or `controller` for a controller-only node. */
   readonly state: 'active' | 'fenced' | 'stopping' | 'controller';
   readonly intent: string;
+  /** Set while the cluster routes around the broker. */
+  readonly degradation?: { readonly cause: string; readonly isOnProbation: boolean } | undefined;
   readonly voter: 'active' | 'voter' | 'learner' | null;
   readonly leaders: number;
   readonly replicas: number;

@@ -28,6 +28,11 @@ export function partitionSemiSyncReplicas(
   return effectiveSemiSyncReplicas(topic.settings, stableReplicaCount(state));
 }
 
+/** Returns how many in-sync replicas the partition needs to accept writes at every acks level. */
+export function copiesForWrites({ topic, partition }: HostedPartition): number {
+  return Math.max(partitionMinIsr(topic, partition), partitionSemiSyncReplicas(topic, partition));
+}
+
 type Assignment = Pick<PartitionState, 'replicas' | 'adding' | 'removing'>;
 
 /** Replicas that a reassignment is still adding do not count as missing. */
@@ -85,11 +90,7 @@ export function isSidelined(
   const healthy = partition.isr.filter(
     (other) => isServing(image, other) && !isDegraded(image, other) && !isLeaving(partition, other),
   );
-  const needed = Math.max(
-    partitionMinIsr(topic, partition),
-    partitionSemiSyncReplicas(topic, partition),
-    2,
-  );
+  const needed = Math.max(copiesForWrites({ topic, partition }), 2);
   return (
     countMachines(image.brokers, healthy) >= needed &&
     healthy.some((other) => isStaying(image, other))

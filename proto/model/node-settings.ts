@@ -155,6 +155,26 @@ const definitions = {
     1000,
     'Voters start an election if the active controller is silent for this long.',
   ),
+  'auto-degrade': define(
+    oneOf('on', 'off'),
+    'on',
+    'Whether the cluster routes around a broker whose disk is slow or full, or that keeps losing its lease. Set this and the next three alike on every controller.',
+  ),
+  'slow-flush-ms': define(
+    ms(1, 600_000),
+    200,
+    'A disk is slow if its flushes take at least this long, and five times as long as on other machines.',
+  ),
+  'degrade-after-ms': define(
+    ms(100, dayMs),
+    10_000,
+    'A broker is degraded once its disk has been slow for this long, or full for a fifth of it.',
+  ),
+  'probation-ms': define(
+    ms(100, dayMs),
+    30_000,
+    'How long a degraded broker must stay well before it is restored. Doubles with each relapse, up to 32 times this.',
+  ),
   'shutdown-ms': define(
     ms(0, 600_000),
     15_000,
@@ -422,6 +442,12 @@ function toConfig(text: (name: SettingName) => string) {
     sessionMs: number('session-ms'),
     heartbeatMs: number('heartbeat-ms'),
     electionMs: number('election-ms'),
+    degradation: {
+      isEnabled: text('auto-degrade') === 'on',
+      slowFlushMs: number('slow-flush-ms'),
+      afterMs: number('degrade-after-ms'),
+      probationMs: number('probation-ms'),
+    },
     shutdownMs: number('shutdown-ms'),
     diskStallMs: number('disk-stall-ms'),
     inlineWriteBytes: number('inline-write-bytes'),

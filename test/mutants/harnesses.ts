@@ -14,6 +14,7 @@ import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
 import type * as Producer from '../client/producer/core/randomized-producer.ts';
 import type * as RaftStore from '../controller/raft/randomized-store.ts';
+import type * as Degradation from '../controller/state/core/brokers/degradation-rules.ts';
 import type * as Repair from '../controller/state/core/repair/repair-rules.ts';
 import type * as History from '../controller/state/randomized-history.ts';
 import type * as TailLoss from '../exhaustive/tail-loss.ts';
@@ -101,6 +102,17 @@ export const harnesses: readonly Harness[] = [
     load: loader<typeof Readiness>('test/broker/cluster/core/readiness-cases.ts', (module) => {
       for (const check of Object.values(module.readinessCases)) check();
     }),
+  },
+  {
+    name: 'degradation-rules',
+    areas: ['degradation'],
+    lastSeed: 1,
+    load: loader<typeof Degradation>(
+      'test/controller/state/core/brokers/degradation-rules.ts',
+      (module) => {
+        for (const check of Object.values(module.degradationRules)) check();
+      },
+    ),
   },
   {
     name: 'lease',

@@ -6,6 +6,7 @@ import { bundleProgram } from '../support/bundle-program.ts';
 import { applyPatch, type Mutant } from './patch.ts';
 import { accessMutants } from './patches/access.ts';
 import { controllerMutants } from './patches/controller.ts';
+import { degradationMutants } from './patches/degradation.ts';
 import { electionMutants } from './patches/election.ts';
 import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
@@ -30,6 +31,7 @@ export const mutants: readonly Mutant[] = [
   ...electionMutants,
   ...controllerMutants,
   ...placementMutants,
+  ...degradationMutants,
   ...repairMutants,
   ...raftMutants,
   ...raftStoreMutants,

@@ -46,6 +46,15 @@ export const clusterGoals: readonly string[] = [
   'quorum-log-truncated',
   'quorum-snapshot-installed',
   'quorum-campaign transfer',
+  // Degraded brokers.
+  'degraded: slow-disk',
+  'degraded: full-disk',
+  'degraded: flapping',
+  'degraded replica sidelined',
+  'degraded replica needed again',
+  'degraded leader replaced',
+  'broker-restored',
+  'controller-slow',
   // Disks.
   'journal flushed',
   'journal replayed',

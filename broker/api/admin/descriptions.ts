@@ -57,6 +57,8 @@ interface BrokerDescription
   /** Empty if the broker lacks the client's listener. */
   readonly address: string;
   readonly state: string;
+  readonly degraded: string | undefined;
+  readonly probationMs: number | undefined;
   readonly leaders: number;
   readonly replicas: number;
 }
@@ -139,7 +141,7 @@ function describeBroker(
   broker: BrokerImage,
   listener: string | undefined,
 ): BrokerDescription {
-  const { nodeId, rack, state, intent, brokerEpoch } = broker;
+  const { nodeId, rack, state, intent, brokerEpoch, degradation } = broker;
   const hosting = image.hosting.get(nodeId);
   const address = viaListener(broker, listener);
   return {
@@ -148,6 +150,8 @@ function describeBroker(
     rack,
     machine: broker.machine,
     state: intent === 'serve' ? state : `${state}, ${intent}`,
+    degraded: degradation?.cause,
+    probationMs: degradation?.isOnProbation ? degradation.probationMs : undefined,
     brokerEpoch,
     leaders: hosting?.leaders ?? 0,
     replicas: hosting?.replicas ?? 0,

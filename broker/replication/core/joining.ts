@@ -11,6 +11,7 @@
 import { predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { lagMs } from './lag.ts';
+import { isSidelinedIn } from './metadata.ts';
 import type { Leader, PartitionState, Progress } from './state.ts';
 
 /** A follower keeps up if it trails the high watermark by less than this. Also the longest wait. */
@@ -40,10 +41,17 @@ export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
     const { catchUp, storedEnd = -1 } = progress;
     if (catchUp !== undefined && storedEnd < catchUp.end) continue;
     progress.catchUp = { end: state.watermark, sinceMs: servedMs };
-    const keepsUp = catchUp !== undefined && servedMs - catchUp.sinceMs < joinWindowMs;
-    if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + joinWindowMs };
+    const windowMs = joinWindowOf(state, node);
+    const keepsUp = catchUp !== undefined && servedMs - catchUp.sinceMs < windowMs;
+    if (keepsUp) leader.awaited ??= { node, untilMs: servedMs + windowMs };
   }
   return false;
+}
+
+/** A degraded replica that is needed is known to be slow, so it gets as long as a member would. */
+function joinWindowOf({ metadata }: PartitionState, node: NodeId): number {
+  const isNeeded = metadata?.degraded?.get(node) === 'needed';
+  return isNeeded ? Math.max(joinWindowMs, metadata.settings.maxLagTimeMs) : joinWindowMs;
 }
 
 /** Stops waiting for a follower that has joined or is no longer a candidate. */
@@ -61,6 +69,7 @@ export function isFollowerBehindLogStart(
 ): boolean {
   return (metadata?.replicas ?? []).some(({ nodeId, isEligible }) => {
     if (!isEligible || leader.committed.isr.includes(nodeId)) return false;
+    if (isSidelinedIn(metadata, nodeId)) return false;
     const progress = leader.followers.get(nodeId);
     return progress !== undefined && progress.phase !== 'closed' && progress.logStart < log.start;
   });
@@ -76,7 +85,7 @@ function endWait(leader: Leader, node: NodeId): void {
 /**
  * The followers outside the ISR that only need to reach the high watermark. A candidate:
  *
- * - is eligible and has a started stream in this epoch;
+ * - is eligible, is not sidelined, and has a started stream in this epoch;
  * - has stored everything acknowledged at `semi-sync` before its stream opened. Joining clears
  *   suspect status, so the next election would trust an emptied replica to hold those records;
  * - has applied the leader's record deletions, which it would otherwise undo as the next leader;
@@ -96,6 +105,7 @@ function candidates(state: PartitionState, leader: Leader): readonly Candidate[]
   const found: Candidate[] = [];
   for (const { nodeId, isEligible } of replicas) {
     if (!isEligible || nodeId === state.self || isr.includes(nodeId)) continue;
+    if (isSidelinedIn(state.metadata, nodeId)) continue;
     const progress = leader.followers.get(nodeId);
     if (progress?.phase !== 'started' || progress.storedEnd === undefined) continue;
     const { storedEnd, joinsAt, logStart } = progress;

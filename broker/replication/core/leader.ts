@@ -15,7 +15,7 @@ import type { ProposalResolved, Ticked } from './inputs.ts';
 import { awaitJoiners, endObsoleteWait } from './joining.ts';
 import { updateLag } from './lag.ts';
 import { maybeReportTransferReady } from './leadership-transfer.ts';
-import { countCopies, type PartitionMetadata } from './metadata.ts';
+import { countCopies, isSidelinedIn, type PartitionMetadata } from './metadata.ts';
 import { maybePropose, onProposalTick, pauseProposals, reaffirm } from './proposals.ts';
 import type { CommittedIsr, Leader, PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
@@ -135,10 +135,13 @@ export function needsTicks(state: PartitionState): boolean {
   if (pending !== undefined || transfer !== undefined || awaited !== undefined) return true;
   if (committed.semiSyncMembers.length > 0) return true;
   // A follower outside the ISR matters only while it has a stream and so might join.
-  for (const [node, { phase }] of followers)
-    if (phase !== 'closed' && !committed.isr.includes(node)) return true;
+  for (const [node, { phase, storedEnd }] of followers) {
+    if (phase === 'closed' || committed.isr.includes(node)) continue;
+    if (storedEnd !== state.log.end || !isSidelinedIn(state.metadata, node)) return true;
+  }
   for (const node of committed.isr) {
     if (node === state.self) continue;
+    if (isSidelinedIn(state.metadata, node)) return true;
     const progress = followers.get(node);
     if (progress?.storedEnd !== state.log.end || progress.phase === 'closed') return true;
   }

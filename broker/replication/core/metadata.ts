@@ -16,6 +16,11 @@ export interface PartitionMetadata {
    * replica. Undefined if there is none.
    */
   readonly duplicates?: ReadonlyMap<NodeId, NodeId> | undefined;
+  /**
+   * The replicas on degraded disks, and whether `isr` can do without each. Undefined if there is
+   * none.
+   */
+  readonly degraded?: ReadonlyMap<NodeId, 'sidelined' | 'needed'> | undefined;
   /** The committed ISR. It includes the leader, if there is one. */
   readonly isr: readonly NodeId[];
   /**
@@ -68,4 +73,9 @@ export function countCopies(
   const originals = new Set<NodeId>();
   for (const node of nodes) originals.add(metadata.duplicates.get(node) ?? node);
   return originals.size;
+}
+
+/** Whether the replica should stay out of the ISR, because its disk is degraded. */
+export function isSidelinedIn(metadata: PartitionMetadata | undefined, node: NodeId): boolean {
+  return metadata?.degraded?.get(node) === 'sidelined';
 }

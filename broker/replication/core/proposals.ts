@@ -13,13 +13,14 @@ import type { Effect, IsrProposal } from './effects.ts';
 import { joiners } from './joining.ts';
 import { lagMs, lastStored } from './lag.ts';
 import { chooseYieldTarget } from './leadership-transfer.ts';
+import { isSidelinedIn } from './metadata.ts';
 import { nextSemiSyncChange } from './semi-sync.ts';
 import type { Leader, PartitionState, PendingIsr } from './state.ts';
 
 /** The delay after a rejected or lost proposal. */
 const retryDelayMs = 100;
 
-/** Proposes an ISR expansion if one is due, otherwise any change that the semi-sync set needs. */
+/** Proposes the first that is due: an expansion, sidelining degraded members, a semi-sync change. */
 export function maybePropose(state: PartitionState, leader: Leader, effects: Effect[]): void {
   if (leader.pending !== undefined || leader.nowMs < leader.proposeAfterMs) return;
   const { isr } = leader.committed;
@@ -29,8 +30,27 @@ export function maybePropose(state: PartitionState, leader: Leader, effects: Eff
     effects.push({ kind: 'event', event: { event: 'isr-expand-proposed', added, watermark } });
     return propose(state, leader, { kind: 'expand', isr: [...isr, ...added] }, effects);
   }
+  const healthy = isrWithoutSidelined(state, leader);
+  if (healthy !== undefined)
+    return propose(state, leader, { kind: 'shrink', isr: healthy }, effects);
   const change = nextSemiSyncChange(state, leader);
   if (change !== undefined) propose(state, leader, { kind: change, isr }, effects);
+}
+
+/** Returns the ISR without its sidelined followers, if it has any and they may leave now. */
+function isrWithoutSidelined(
+  { metadata, self }: PartitionState,
+  { committed, followers }: Leader,
+): readonly NodeId[] | undefined {
+  if (metadata?.degraded === undefined) return undefined;
+  // The metadata counted the copies in its own ISR, which a proposal may have shrunk since.
+  if (metadata.partitionEpoch !== committed.partitionEpoch) return undefined;
+  const kept = committed.isr.filter((node) => node === self || !isSidelinedIn(metadata, node));
+  // A member without a stream may be dead and not fenced yet.
+  const areConnected = kept.every(
+    (node) => node === self || followers.get(node)?.phase === 'started',
+  );
+  return areConnected && kept.length < committed.isr.length ? kept : undefined;
 }
 
 /**
@@ -171,8 +191,12 @@ export function proposalReason(state: PartitionState, proposal: IsrProposal): Pr
     details.set(`behindRecords.${node}`, String(Math.max(0, log.end - stored)));
     removedAt.set(node, stored);
   }
+  const areSidelined = removed.every((node) => isSidelinedIn(state.metadata, node));
   return {
-    reason: [describeNodes(removed, behind), describeNodes(added, caughtUp)]
+    reason: [
+      describeNodes(removed, areSidelined ? degraded : behind),
+      describeNodes(added, caughtUp),
+    ]
       .filter(Boolean)
       .join('; '),
     details,
@@ -181,6 +205,7 @@ export function proposalReason(state: PartitionState, proposal: IsrProposal): Pr
 }
 
 const behind = ['has fallen behind', 'have fallen behind'] as const;
+const degraded = ['is degraded', 'are degraded'] as const;
 const caughtUp = ['has caught up', 'have caught up'] as const;
 
 function describeNodes(

@@ -185,6 +185,11 @@ export class ReplicaReceiver {
       this.#options.onOpenAccepted();
       if (wire.result?.kind === 'start') seedProducers(slot.replica, wire.result.value.producers);
       slot.replica.step({ kind: 'open-responded', stream, leaderEpoch, response });
+      if (response.kind !== 'start') continue;
+      // Delete before appending: on a full disk, the first append stops the replica.
+      const { role } = slot.replica.state;
+      if (role.kind === 'follower' && role.phase === 'started')
+        this.#followLogStart(slot, response.logStart);
     }
     const backlogged = this.#appendBatches(frame, payload);
     for (const update of frame.watermarks) {
@@ -199,13 +204,17 @@ export class ReplicaReceiver {
         bytes: noBytes,
         watermark: highWatermark,
       });
-      // Compare with the core's start offset: it is the one reported, and may trail the log's.
-      if (update.logStart <= slot.replica.state.log.start) continue;
-      slot.start ??= new LogStartFollower(slot.replica, this.#options);
       // This must follow the high watermark update above, against which it is checked.
-      slot.start.advanceTo(update.logStart, stream);
+      this.#followLogStart(slot, update.logStart);
     }
     this.#returnCredit(payload.length, backlogged);
+  }
+
+  #followLogStart(slot: ReceiverSlot, logStart: Offset): void {
+    // Compare with the core's start offset: it is the one reported, and may trail the log's.
+    if (logStart <= slot.replica.state.log.start) return;
+    slot.start ??= new LogStartFollower(slot.replica, this.#options);
+    slot.start.advanceTo(logStart, slot.stream);
   }
 
   /** Appends each slot's part of the payload. Returns the replicas whose logs are backlogged. */

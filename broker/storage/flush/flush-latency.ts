@@ -2,16 +2,23 @@
  * Measures the flushes that acknowledgements wait for. The broker reports the result in its
  * heartbeats, so that the controller can compare disks.
  */
+
+import { LatencyHistogram } from '../../../proto/console/latency-buckets.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { type FileSystem, writeAll } from '../../../proto/runtime/file-system.ts';
 
 /** A flush that ended longer ago says nothing about the disk now. */
 const maxSampleAgeMs = 3_000;
+const probeIntervalMs = 1_000;
+const probeBytes = Buffer.alloc(512);
 
 export class FlushLatency {
+  readonly histogram = new LatencyHistogram();
   readonly #clock: Clock;
   /** The flushes in flight, oldest first. */
   readonly #running = new Set<{ readonly startMs: number }>();
   #last = { tookMs: 0, endMs: Number.NEGATIVE_INFINITY };
+  #isProbing = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -28,6 +35,24 @@ export class FlushLatency {
     return oldest === undefined ? lastMs : Math.max(lastMs ?? 0, nowMs - oldest.startMs);
   }
 
+  /** Measures an idle disk by flushing a small file at `path`. Does nothing on a busy one. */
+  async probe(fs: FileSystem, path: string): Promise<void> {
+    const isIdle =
+      this.#running.size === 0 && this.#clock.now() - this.#last.endMs >= probeIntervalMs;
+    if (!isIdle || this.#isProbing) return;
+    this.#isProbing = true;
+    try {
+      const file = await fs.open(path, 'create');
+      await writeAll(file, [probeBytes], 0)
+        .then(() => this.measure(file.sync()))
+        .finally(() => file.close());
+    } catch {
+      // The file holds no data. A full or failing disk is handled when a log writes to it.
+    } finally {
+      this.#isProbing = false;
+    }
+  }
+
   /** Times `flush`, and returns it unchanged. */
   measure<Result>(flush: Promise<Result>): Promise<Result> {
     const running = { startMs: this.#clock.now() };
@@ -36,6 +61,7 @@ export class FlushLatency {
       const endMs = this.#clock.now();
       this.#running.delete(running);
       this.#last = { tookMs: endMs - running.startMs, endMs };
+      this.histogram.observe(this.#last.tookMs);
     };
     flush.then(onEnd, onEnd);
     return flush;

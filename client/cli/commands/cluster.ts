@@ -45,8 +45,12 @@ export const clusterDescribeCommand: Command = {
       const machine = brokers.some((broker) => broker.machine !== undefined)
         ? (['machine'] as const)
         : [];
+      const degraded =
+        isKnown && brokers.some((broker) => broker.degraded !== undefined)
+          ? (['degraded', 'probationMs'] as const)
+          : [];
       output.rows(
-        ['nodeId', 'address', 'rack', ...machine, 'state', 'leaders', 'replicas'],
+        ['nodeId', 'address', 'rack', ...machine, 'state', ...degraded, 'leaders', 'replicas'],
         brokers.map((broker) => ({ ...broker, state: isKnown ? broker.state : 'unknown' })),
       );
       output.print('');

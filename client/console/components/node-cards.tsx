@@ -91,6 +91,8 @@ function nodeStatus(node: NodeRow): readonly [label: string, tone: Tone] {
   if (!store.isHealthKnown) return ['unknown', 'warn'];
   if (node.statsAgeMs === null) return ['no data yet', 'plain'];
   if (node.state === 'stopping') return ['stopping', 'warn'];
+  if (node.degradation?.isOnProbation) return ['on probation', 'warn'];
+  if (node.degradation) return [`degraded: ${node.degradation.cause.replace('-', ' ')}`, 'bad'];
   if (node.intent === 'drain') return [node.leaders === 0 ? 'drained' : 'draining', 'warn'];
   if (node.stats?.isReady === false) return ['not ready', 'warn'];
   return [node.state === 'controller' ? 'running' : 'active', 'good'];

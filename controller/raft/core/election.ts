@@ -129,7 +129,7 @@ export function onPeerGone(ctx: StepContext, peer: VoterId): void {
   patch(ctx, {
     leader: undefined,
     leaderContactAt: Number.NEGATIVE_INFINITY,
-    electionDueAt: Math.min(ctx.state.electionDueAt, ctx.now + jitterMs),
+    electionDueAt: Math.min(ctx.state.electionDueAt, ctx.now + jitterMs + ctx.slack.campaignMs),
   });
 }
 
@@ -179,7 +179,8 @@ function becomeCandidate(ctx: StepContext, isTransfer: boolean): void {
     incoming: undefined,
     // Back off: a vote takes two sequential flushes, so with slow disks a fixed timeout could fail
     // every election.
-    electionDueAt: nextCampaignAt(ctx, Math.min(term - log.last.term, maxBackoffFactor)),
+    electionDueAt:
+      nextCampaignAt(ctx, Math.min(term - log.last.term, maxBackoffFactor)) + ctx.slack.responseMs,
   });
   emitEvent(ctx, {
     event: 'quorum-campaign',

@@ -40,4 +40,16 @@ export type Input = InputBody & {
   readonly now: number;
   /** Uniformly distributed in [0, 1). */
   readonly random: number;
+  readonly slack?: DiskSlack | undefined;
 };
+
+/**
+ * Extends timeouts while a voter's disk is known to be slow. A majority that needs that voter could
+ * otherwise neither elect a leader nor keep one. Safety does not depend on these timeouts.
+ */
+export interface DiskSlack {
+  /** How much longer a candidate or leader waits for responses. */
+  readonly responseMs: number;
+  /** How much later this member campaigns, so that a faster one goes first. */
+  readonly campaignMs: number;
+}

@@ -86,7 +86,11 @@ export function onPropose(ctx: StepContext, id: RequestId, data: Uint8Array): vo
 export function checkQuorum(ctx: StepContext): void {
   const role = leaderState(ctx);
   if (role === undefined) return;
-  if (ctx.now - quorumContactAt(ctx.state, role, ctx.now) < ctx.state.timing.electionMs) return;
+  if (
+    ctx.now - quorumContactAt(ctx.state, role, ctx.now) <
+    ctx.state.timing.electionMs + ctx.slack.responseMs
+  )
+    return;
   becomeFollower(ctx, 'majority-unreachable');
 }
 

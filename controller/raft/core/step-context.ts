@@ -5,7 +5,7 @@
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
 import type { Effect, RaftEvent } from './effects.ts';
-import type { Input, RequestId } from './inputs.ts';
+import { type DiskSlack, type Input, type RequestId } from './inputs.ts';
 import type { EntryBody } from './log.ts';
 import type { MessageBody } from './messages.ts';
 import type { Progress } from './progress.ts';
@@ -16,11 +16,14 @@ export interface StepContext {
   state: RaftState;
   readonly now: number;
   readonly random: number;
+  readonly slack: DiskSlack;
   readonly effects: Effect[];
 }
 
+const noSlack: DiskSlack = { responseMs: 0, campaignMs: 0 };
+
 export function createContext(state: RaftState, input: Input, effects: Effect[]): StepContext {
-  return { state, now: input.now, random: input.random, effects };
+  return { state, now: input.now, random: input.random, slack: input.slack ?? noSlack, effects };
 }
 
 export function patch(ctx: StepContext, change: Partial<RaftState>): void {
@@ -81,9 +84,11 @@ export function emitEvent(ctx: StepContext, event: RaftEvent): void {
   ctx.effects.push({ kind: 'event', event });
 }
 
-/** Returns a random time between one and two election timeouts from now. */
+/** Returns a random time between one and two election timeouts from now, plus any slack. */
 export function nextElectionAt(ctx: StepContext): number {
-  return ctx.now + Math.floor(ctx.state.timing.electionMs * (1 + ctx.random));
+  return (
+    ctx.now + Math.floor(ctx.state.timing.electionMs * (1 + ctx.random)) + ctx.slack.campaignMs
+  );
 }
 
 function pushMessage(

@@ -1,12 +1,18 @@
 /**
  * The active controller's background decisions, in priority order: fence expired brokers, complete
- * elections, time out transfers, drain brokers, remove brokers and rebalance leaders.
+ * elections, time out transfers, degrade and drain brokers, remove brokers and rebalance leaders.
  *
  * The cluster monitor calls {@link decideMaintenance} on each tick and after each commit, until
  * nothing is left to do. Standbys only keep the state up to date, so that they can take over.
  */
 import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import {
+  createDegradationTracker,
+  type DegradationOptions,
+  type DegradationTracker,
+  decideDegradations,
+} from './brokers/degradation.ts';
 import { createFences, type FencesState, fence } from './brokers/fencing.ts';
 import { decideRemovals } from './brokers/intents.ts';
 import { createSessions, expiredSessions, type SessionsState } from './brokers/sessions.ts';
@@ -29,6 +35,7 @@ import {
   decideDrains,
   decideLeaderRebalance,
   decideTransferTimeouts,
+  shedsLeadership,
 } from './elections/transfers.ts';
 import { decideInternalReplicas } from './reassignment.ts';
 
@@ -40,6 +47,7 @@ export interface MaintenanceOptions {
   readonly graceMs: number;
   /** The maximum number of partitions per change when fencing a broker. */
   readonly fenceBatchSize: number;
+  readonly degradation: DegradationOptions;
   readonly maxTransfers: number;
   readonly transferTimeoutMs: number;
   readonly maxReassignments: number;
@@ -52,6 +60,7 @@ export interface MaintenanceState {
   readonly options: MaintenanceOptions;
   readonly sessions: SessionsState;
   readonly fences: FencesState;
+  readonly degradation: DegradationTracker;
   readonly elections: ElectionTracker;
   readonly transfers: TransferTracker;
   lastRebalanceMs: number;
@@ -66,6 +75,7 @@ export const defaultMaintenanceOptions: MaintenanceOptions = {
   reconnectGraceMs: 200,
   graceMs: 20,
   fenceBatchSize: 1_000,
+  degradation: { isEnabled: true, slowFlushMs: 200, afterMs: 10_000, probationMs: 30_000 },
   maxTransfers: 100,
   transferTimeoutMs: 2000,
   maxReassignments: 10,
@@ -79,6 +89,7 @@ export function createMaintenanceState(options: MaintenanceOptions): Maintenance
     options,
     sessions: createSessions({ sessionMs, reconnectGraceMs }),
     fences: createFences(options.fenceBatchSize),
+    degradation: createDegradationTracker(options.degradation),
     elections: createElectionTracker(graceMs, transfers),
     transfers,
     lastRebalanceMs: 0,
@@ -113,9 +124,8 @@ export function isMaintenanceDue(
   )
     return true;
   if (nowMs >= maintenance.lastRebalanceMs + options.rebalanceIntervalMs) return true;
-  const hasDepartingBroker = image.brokers
-    .values()
-    .some(({ state, intent }) => state === 'stopping' || intent !== 'serve');
+  if (decideDegradations(maintenance.degradation, image).records.length > 0) return true;
+  const hasDepartingBroker = image.brokers.values().some(shedsLeadership);
   if (hasDepartingBroker && (image !== maintenance.idleImage || nowMs >= maintenance.idleUntilMs))
     return true;
   return expiredSessions(sessions, image).length > 0;
@@ -137,6 +147,7 @@ export function decideMaintenance(
         nowMs,
       ),
     () => decideTransferTimeouts(maintenance.transfers, image, nowMs),
+    () => decideDegradations(maintenance.degradation, image),
     () => decideDrains(maintenance.transfers, image, nowMs),
     () => decideRemovals(image, maintenance.options.maxReassignments, maintenance.transfers),
     () => {

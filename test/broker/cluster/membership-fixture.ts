@@ -54,6 +54,7 @@ export function createMembership(broker: Node, controller: Node, options: Fixtur
       onFenced: noop,
       onActiveController: noop,
       onCommitted: noop,
+      onDiskAdvice: () => undefined,
       onTime: () => undefined,
       onStorageStamp: noop,
       onSuperseded: noop,

@@ -21,7 +21,7 @@ function heartbeatOf(epoch: number) {
     decideHeartbeat(image, request, {
       fences: createFences(1),
       elections: { open: new Map() },
-      transfers: { inFlight: new Map() },
+      transfers: { inFlight: new Map(), full: new Set<never>() },
       renewsStamp: false,
     });
 }

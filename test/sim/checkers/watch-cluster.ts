@@ -3,6 +3,7 @@ import { topicId } from '../../../proto/model/ids.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { BoundsChecker } from './bounds.ts';
+import { DegradationChecker } from './degradation.ts';
 import { LogDeletionChecker } from './deletions.ts';
 import {
   AckLevelChecker,
@@ -106,6 +107,7 @@ export function watchCluster(cluster: SimCluster, swarm: ClusterSwarm): ClientCh
     metadata.wasUnassigned(...replica),
   );
   world.watch(metadata, watch, deletions, new BoundsChecker(world.time, cluster.nodes));
+  world.watch(new DegradationChecker(cluster));
   if (swarm.snapshots !== undefined) world.watch(new SkippedEpochCounter(world, cluster.nodes));
   if (swarm.machines !== undefined) world.watch(new PlacementChecker(cluster));
   if (swarm.repairAfterMs !== undefined) world.watch(new RepairChecker(cluster));

@@ -116,6 +116,11 @@ export class ClusterFaults {
       case 'slow-disk':
         node.slowDown(this.#upTo(400));
         return this.#later(2_000, () => node.slowDown(0));
+      case 'sick-disk':
+        node.slowDown(60 + this.#upTo(200));
+        return this.#later(8_000, () => node.slowDown(0));
+      case 'flap':
+        return void this.#flap(node);
       case 'full-disk':
         return this.#fillDisk(node);
       case 'lose-disk':
@@ -191,6 +196,17 @@ export class ClusterFaults {
   #pause(node: SimNode): void {
     node.pause();
     this.#later(3_000, () => node.resume());
+  }
+
+  /** Makes the node miss three sessions in a row, as if it were starved of CPU. */
+  async #flap(node: SimNode): Promise<void> {
+    const { world } = this.#cluster;
+    for (let left = 3; left > 0 && !this.#isStopped; left--) {
+      node.pause();
+      await world.sleep(1.2 * this.#swarm.sessionMs);
+      node.resume();
+      await world.sleep(150);
+    }
   }
 
   /** Leaves space for only a few more records. The key-value stores are unaffected. */

@@ -89,6 +89,7 @@ export class SimCluster {
           ...(swarm.compacted === undefined
             ? []
             : [['cleaner-check-ms', String(swarm.compacted.checkMs)] as const]),
+          ...degradationSettings(swarm),
           ...(swarm.repairAfterMs === undefined
             ? []
             : [['auto-repair-after-ms', String(swarm.repairAfterMs)] as const]),
@@ -201,6 +202,15 @@ export class SimCluster {
     const epoch = running?.broker?.brokerEpoch;
     return epoch !== undefined && this.image.brokers.get(id)?.brokerEpoch === epoch;
   }
+}
+
+function degradationSettings({ slowFlushMs }: ClusterSwarm): [string, string][] {
+  if (slowFlushMs === undefined) return [];
+  return [
+    ['slow-flush-ms', String(slowFlushMs)],
+    ['degrade-after-ms', '500'],
+    ['probation-ms', '300'],
+  ];
 }
 
 /** Whether a partition has a leader and a full ISR, with no suspects and no reassignment. */

@@ -32,6 +32,8 @@ export type ClusterFaultKind =
   | (typeof clusterFaultKinds)[number]
   | 'lose-disks'
   | 'full-disk'
+  | 'sick-disk'
+  | 'flap'
   | 'cut-off-leader'
   | 'lose-cache'
   | 'old-disk'
@@ -176,6 +178,14 @@ function withLeaderCuts(swarm: ClusterSwarm): ClusterSwarm {
   };
 }
 
+/** Faults that last long enough for a broker to be degraded. */
+const sicknesses: readonly (readonly ClusterFaultKind[])[] = [
+  [],
+  [],
+  ['sick-disk', 'sick-disk', 'sick-disk'],
+  ['flap', 'flap'],
+];
+
 const ackMixes: readonly (readonly Acks[])[] = [
   ['all'],
   ['all'],
@@ -231,6 +241,7 @@ function drawOrdinary(random: SeededRandom): ClusterSwarm {
       ),
       ...diskFaults,
       ...oneWayCuts,
+      ...choose(random.fork('sickness'), sicknesses),
     ],
     faultEveryMs: pick(200, 500, 1_000),
     flushMs: pick(0, 1, 1, 8),
@@ -334,6 +345,8 @@ export type BoundsPlan = Partial<LogLimits>;
 
 /** Optional workloads. Each draws from its own fork, so adding one leaves other seeds unchanged. */
 interface ExtraPlans {
+  /** Also shortens the times after which brokers are degraded and restored. */
+  readonly slowFlushMs?: number | undefined;
   readonly churn?: ChurnPlan | undefined;
   readonly voters?: VotersPlan | undefined;
   readonly compacted?: CompactedPlan | undefined;
@@ -356,6 +369,8 @@ function drawExtraPlans(random: SeededRandom, roles: Roles): ExtraPlans {
   const brokers = roles.filter((role) => role.includes('broker')).length;
   const controllers = roles.filter((role) => role.includes('controller')).length;
   return {
+    // In some runs the lower limit makes every disk slow.
+    slowFlushMs: choose(random.fork('slow flush'), [4, 50]),
     churn: drawChurn(random.fork('churn'), brokers),
     voters: controllers < 2 ? undefined : drawVoters(random.fork('voters')),
     compacted: drawCompacted(random.fork('compacted'), brokers),

@@ -192,6 +192,8 @@ describe('a broker whose flush hangs', () => {
 
     const fault = leader.disk.faults.add(onOperation('sync'), hang);
     await time.complete(producer.send({ topic: 't', value: 'meanwhile' }), 15_000);
+    // The write completes once the broker is degraded, which is shortly before it is fenced.
+    await time.advance(3_000);
     expect(running?.broker?.readiness()).toEqual([expect.stringContaining('fenced')]);
 
     fault.remove();

@@ -76,12 +76,12 @@ describe('an in-sync broker with a full disk', () => {
     expect(await stateAfter(1_000)).toMatchObject({ leader: 3 });
   });
 
-  it('regains preferred leadership only once it has space', async () => {
+  it('regains preferred leadership only once it has space and its probation has ended', async () => {
     const { admin, run, setFreeSpace, stateAfter } = await withFull(2);
     await run(admin.electLeader({ topic: 't', partition: 0 }, { leader: 3 }));
     expect(await stateAfter(31_000)).toMatchObject({ leader: 3 });
     setFreeSpace(2 * reserveBytes);
-    expect(await stateAfter(33_000)).toMatchObject({ leader: 2 });
+    expect(await stateAfter(68_000)).toMatchObject({ leader: 2 });
   });
 
   it('receives no replica from a removed broker', async () => {

@@ -40,6 +40,7 @@ export function createCluster(
     ...{ sessionMs: 1_000, heartbeatMs: 100, electionMs: 300 },
     ...{ bounds: undefined, compacted: undefined, snapshots: undefined, groupBusyBytes: undefined },
     partitionsAtOnce: undefined,
+    slowFlushMs: undefined,
     repairAfterMs: undefined,
     ...overrides,
   };

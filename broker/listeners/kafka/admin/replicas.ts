@@ -105,7 +105,8 @@ async function electLeaders(
       const isIneligible =
         error.code === 'INELIGIBLE_REPLICA' ||
         error.code === 'LEADER_NOT_AVAILABLE' ||
-        'intent' in error.details;
+        'intent' in error.details ||
+        'degraded' in error.details;
       return isIneligible ? kafkaError(unavailable, error.message) : clusterError(error);
     },
   });

@@ -1,5 +1,10 @@
 /** Broker heartbeats: unfencing, storage stamps, disk failures and controlled shutdown. */
-import { canElectFromIsr } from '../../../../proto/metadata/eligibility.ts';
+import {
+  canElectFromIsr,
+  copiesForWrites,
+  hasDegradedDisk,
+  isServing,
+} from '../../../../proto/metadata/eligibility.ts';
 import {
   type BrokerImage,
   type MetadataImage,
@@ -46,7 +51,7 @@ interface HeartbeatContext {
   /** Each heartbeat advances a batched fence by one batch. */
   readonly fences: FencesState;
   readonly elections: Pick<ElectionTracker, 'open'>;
-  readonly transfers: Pick<TransferTracker, 'inFlight'>;
+  readonly transfers: Pick<TransferTracker, 'inFlight' | 'full'>;
 }
 
 export function decideHeartbeat(
@@ -94,6 +99,7 @@ export function decideHeartbeat(
   if (
     request.wantsShutdown &&
     !hasTransferableLeadership(image, broker) &&
+    !awaitsDegradedReplica(image, context, nodeId) &&
     !isNeededByTransfer(image, context, nodeId)
   ) {
     const step = fence(image, broker, { reason: 'controlled shutdown', fences });
@@ -170,6 +176,25 @@ function hasTransferableLeadership(image: MetadataImage, broker: BrokerImage): b
     }
   }
   return false;
+}
+
+/**
+ * Whether a degraded replica must rejoin an ISR before this broker leaves it, so that writes go on.
+ * One whose disk is still full cannot rejoin, and is not waited for.
+ */
+function awaitsDegradedReplica(
+  image: MetadataImage,
+  { transfers }: HeartbeatContext,
+  node: NodeId,
+): boolean {
+  const canReturn = (other: NodeId): boolean =>
+    hasDegradedDisk(image, other) && isServing(image, other) && !transfers.full.has(other);
+  if (!image.brokers.values().some(({ nodeId }) => canReturn(nodeId))) return false;
+  return partitionsOn(image, node).some((hosted) => {
+    const { isr, replicas, adding } = hosted.partition;
+    const isNeeded = isr.includes(node) && isr.length <= copiesForWrites(hosted);
+    return isNeeded && without(replicas, [...isr, ...adding]).some(canReturn);
+  });
 }
 
 /**

@@ -147,12 +147,18 @@ function decideTransfer(
   const blockedReason = transferBlocker(image, hosted, wanted);
   if (request.dryRun) return decided({ ...noLoss, blockedReason });
   const subject = `${formatPartition(hosted)}: broker ${wanted}`;
-  const { intent } = image.brokers.get(wanted) ?? {};
+  const { intent, degradation } = image.brokers.get(wanted) ?? {};
   // Clients retry INELIGIBLE_REPLICA, but a drain or removal does not end by itself.
   if (intent === 'drain' || intent === 'remove') {
     const text = `${subject} ${blockedReason}${intent === 'drain' ? '; undo that first' : ''}`;
     return rejected('INVALID_REQUEST', text, { nodeId: wanted, intent });
   }
+  // Nor does a probation end soon enough for a retry.
+  if (degradation !== undefined)
+    return rejected('INVALID_REQUEST', `${subject} ${blockedReason}`, {
+      nodeId: wanted,
+      degraded: degradation.cause,
+    });
   if (blockedReason !== undefined || !partition.isr.includes(wanted)) {
     const details = { nodeId: wanted, isr: partition.isr.join(',') };
     return rejected(
@@ -177,8 +183,11 @@ function transferBlocker(
   { partition }: HostedPartition,
   node: NodeId,
 ): string | undefined {
-  if (mayReceiveLeadership(image, partition, node)) return undefined;
-  const { intent, state } = image.brokers.get(node) ?? {};
+  const { intent, state, degradation } = image.brokers.get(node) ?? {};
+  if (mayReceiveLeadership(image, partition, node))
+    return (
+      degradation && `is degraded (${degradation.cause}) and may lead again after its probation`
+    );
   if (intent === 'drain') return 'is drained';
   if (intent === 'remove') return 'is being removed';
   if (isLeaving(partition, node)) return 'is being removed from the partition by a reassignment';

@@ -2,6 +2,7 @@
  * Ranks replicas as leaders: the successor for a transfer, and the tie-break order for elections.
  */
 import {
+  isDegraded,
   isServing,
   isStaying,
   mayReceiveLeadership,
@@ -21,7 +22,7 @@ export interface AvoidedBrokers {
 
 export const noAvoidedBrokers: AvoidedBrokers = { full: new Set(), failedTargets: new Set() };
 
-const tiers = { fit: 0, full: 1, last: 2 } as const;
+const tiers = { fit: 0, impaired: 1, last: 2 } as const;
 
 /**
  * Picks the preferred leader if possible, or else the suitable ISR member with the fewest
@@ -46,6 +47,29 @@ export function chooseSuccessor(
     if (isBetter) best = { node, tier, leaders };
   }
   return best?.node;
+}
+
+/**
+ * Picks a successor for a degraded leader. It must be healthy, or two degraded brokers would pass
+ * leadership back and forth forever.
+ */
+export function chooseHealthySuccessor(
+  image: Pick<MetadataImage, 'brokers' | 'hosting'>,
+  state: PartitionState,
+  avoided: AvoidedBrokers,
+  extraLeaders: ReadonlyMap<NodeId, number>,
+): NodeId | undefined {
+  const isr = state.isr.filter((node) => !isImpaired(image, avoided, node));
+  return chooseSuccessor(image, { ...state, isr }, avoided, extraLeaders);
+}
+
+/** Whether the broker is degraded or has a full disk. */
+export function isImpaired(
+  image: Pick<MetadataImage, 'brokers'>,
+  { full }: AvoidedBrokers,
+  node: NodeId,
+): boolean {
+  return full.has(node) || isDegraded(image, node);
 }
 
 /**
@@ -102,8 +126,8 @@ export function preferenceOrder(
     if (node === successor) continue;
     byTier[node === yielder ? tiers.last : tierOf(image, partition, avoided, node)].push(node);
   }
-  const [fit, full, last] = byTier;
-  return [...fit, ...full, ...last];
+  const [fit, impaired, last] = byTier;
+  return [...fit, ...impaired, ...last];
 }
 
 /**
@@ -148,5 +172,5 @@ function tierOf(
 ): (typeof tiers)[keyof typeof tiers] {
   if (avoided.failedTargets.has(node) || removing.includes(node) || !isStaying(image, node))
     return tiers.last;
-  return avoided.full.has(node) ? tiers.full : tiers.fit;
+  return isImpaired(image, avoided, node) ? tiers.impaired : tiers.fit;
 }

@@ -3,11 +3,12 @@
  * stops appending and reports when the successor has stored everything, and only then does the
  * election start. No acknowledged or pending write is truncated.
  *
- * Leadership is transferred off brokers that are stopping, drained or being removed, and back to
- * preferred leaders. Concurrency is limited, because each transfer briefly pauses a partition.
+ * Leadership is transferred off brokers that are stopping, drained, degraded or being removed, and
+ * back to preferred leaders. Concurrency is limited, because each transfer briefly pauses a partition.
  */
-import { mayReceiveLeadership } from '../../../../proto/metadata/eligibility.ts';
+import { isStaying, mayReceiveLeadership } from '../../../../proto/metadata/eligibility.ts';
 import {
+  type BrokerImage,
   type HostedPartition,
   type MetadataImage,
   partitionsOn,
@@ -17,7 +18,13 @@ import type { NodeId } from '../../../../proto/model/ids.ts';
 import { type Decided, decided, type EventDraft } from '../decision.ts';
 import { formatPartition, nextState, partitionChangedRecord } from '../partition-state.ts';
 import { advanceReassignment } from '../reassignment.ts';
-import { type AvoidedBrokers, chooseShutdownSuccessor, chooseSuccessor } from './successor.ts';
+import {
+  type AvoidedBrokers,
+  chooseHealthySuccessor,
+  chooseShutdownSuccessor,
+  chooseSuccessor,
+  isImpaired,
+} from './successor.ts';
 import {
   brokerPairKey,
   type FailedTransfer,
@@ -63,8 +70,13 @@ export function decideTransferTimeouts(
   return decided(undefined, records, events);
 }
 
+/** Whether the broker is stopping, drained, being removed or degraded. */
+export function shedsLeadership({ state, intent, degradation }: BrokerImage): boolean {
+  return state === 'stopping' || intent !== 'serve' || degradation !== undefined;
+}
+
 /**
- * Transfers leadership off stopping, drained and removed brokers. Broker pairs whose last transfer
+ * Transfers leadership off the brokers that should not lead. Broker pairs whose last transfer
  * failed go last and share half of the slots, or their retries would soon occupy all of them.
  */
 export function decideDrains(
@@ -75,12 +87,13 @@ export function decideDrains(
   const plan = new TransferPlan(transfers);
   const deferred: Deferred = new Map();
   for (const broker of image.brokers.values()) {
-    const isDeparting = broker.state === 'stopping' || broker.intent !== 'serve';
-    if (!isDeparting || (image.hosting.get(broker.nodeId)?.leaders ?? 0) === 0) continue;
+    if (!shedsLeadership(broker) || (image.hosting.get(broker.nodeId)?.leaders ?? 0) === 0)
+      continue;
     const reason = drainReason(image, broker.nodeId);
+    const choose = isStaying(image, broker.nodeId) ? chooseHealthySuccessor : chooseSuccessor;
     for (const hosted of partitionsOn(image, broker.nodeId)) {
       if (hosted.partition.leader !== broker.nodeId) continue;
-      const planned = chooseSuccessor(image, hosted.partition, transfers, plan.added);
+      const planned = choose(image, hosted.partition, transfers, plan.added);
       const successor =
         broker.state === 'stopping'
           ? chooseShutdownSuccessor(image, hosted.partition, planned, transfers.failedTargets)
@@ -104,6 +117,7 @@ function isStopping({ brokers }: MetadataImage, leader: NodeId | undefined): boo
 }
 
 function drainReason(image: MetadataImage, leader: NodeId | undefined): string {
+  if (leader !== undefined && isStaying(image, leader)) return 'the leader is degraded';
   return isStopping(image, leader) ? 'the leader is shutting down' : 'the leader is being drained';
 }
 
@@ -137,7 +151,7 @@ function roundRobin(failure: Transfer, waiting: readonly HostedPartition[]): Hos
 }
 
 /**
- * Transfers leadership back to preferred replicas that are in sync, active and not full. Also
+ * Transfers leadership back to preferred replicas that are in sync, active and healthy. Also
  * resumes stalled reassignments, for example after the successor died or an operator elected a
  * replica that was being added. The response is false if it ran out of transfer slots.
  */
@@ -156,7 +170,10 @@ export function decideLeaderRebalance(
       if (preferred === undefined || preferred === partition.leader) continue;
       if (!partition.isr.includes(preferred)) continue;
       if (!mayReceiveLeadership(image, partition, preferred)) continue;
-      if (transfers.full.has(preferred) || isInYieldBackoff(transfers.yields, preferred, nowMs))
+      if (
+        isImpaired(image, transfers, preferred) ||
+        isInYieldBackoff(transfers.yields, preferred, nowMs)
+      )
         continue;
       if (deferIfFailed(transfers, deferred, { topic, partition }, preferred)) continue;
       if (!plan.add({ topic, partition }, preferred, rebalanceReason))

@@ -10,6 +10,8 @@
  * 4. Vary each leader's second replica. That replica wins a tied election, so this spreads a failed
  *    broker's leaderships over all the others.
  */
+
+import { isDegraded } from '../../../../proto/metadata/eligibility.ts';
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
 import { mayHostReplica } from '../../../../proto/metadata/machines.ts';
 import { PersistentMap } from '../../../../proto/metadata/persistent-map.ts';
@@ -34,7 +36,7 @@ interface PlacementRequest {
   readonly full?: ReadonlySet<NodeId> | undefined;
 }
 
-/** `drained` and `full` are additive. */
+/** `drained` and `full` are additive. A degraded broker counts as drained. */
 const penalties = { drained: 1, full: 2, down: 4 } as const;
 
 interface Candidate {
@@ -107,7 +109,7 @@ export function placeReplicas(
 
 /**
  * Picks a broker to replace `leaving`, or to hold an additional replica. Prefers the least used
- * rack, then brokers that are not full, then the fewest replicas. A replica that a reassignment is
+ * rack, then brokers that are healthy, then the fewest replicas. A replica that a reassignment is
  * removing qualifies, since it may be the only option. `extra` counts replicas already planned.
  */
 export function chooseReplacement(
@@ -127,7 +129,7 @@ export function chooseReplacement(
     if (brokerState !== 'active' || nodeId === leaving) continue;
     if (!mayHostReplica(image.brokers, others, nodeId)) continue;
     const held = (image.hosting.get(nodeId)?.replicas ?? 0) + (extra.get(nodeId) ?? 0);
-    const replicas = full.has(nodeId) ? Infinity : held;
+    const replicas = full.has(nodeId) || isDegraded(image, nodeId) ? Infinity : held;
     const sameRack = racks.filter((other) => other === rack).length;
     const isBetter =
       best === undefined ||
@@ -159,7 +161,8 @@ function buildCandidates(
   const candidates = brokers.map(({ nodeId, rack, machine, state, intent }, i): Candidate => {
     const hosting = image.hosting.get(nodeId);
     const penalty =
-      (intent === 'serve' ? 0 : penalties.drained) + (full?.has(nodeId) ? penalties.full : 0);
+      (intent === 'serve' && !isDegraded(image, nodeId) ? 0 : penalties.drained) +
+      (full?.has(nodeId) ? penalties.full : 0);
     return {
       nodeId,
       rack,

@@ -1,6 +1,10 @@
 /** Creating and deleting topics, adding partitions and changing topic settings. */
 
-import { partitionMinIsr, targetReplicas } from '../../../../proto/metadata/eligibility.ts';
+import {
+  isDegraded,
+  partitionMinIsr,
+  targetReplicas,
+} from '../../../../proto/metadata/eligibility.ts';
 import {
   defaultReplicaCount,
   type MetadataImage,
@@ -257,7 +261,7 @@ function newPartition(
   const isr = replicas.filter((node) => image.brokers.get(node)?.state === 'active');
   const state: PartitionState = {
     partition: partitionNumber(number),
-    leader: isr[0],
+    leader: isr.find((node) => !isDegraded(image, node)) ?? isr[0],
     leaderEpoch: leaderEpoch(1),
     partitionEpoch: partitionEpoch(1),
     replicas,

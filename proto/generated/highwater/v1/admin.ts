@@ -1006,6 +1006,10 @@ export interface BrokerDescription {
   readonly replicas: number;
   /** Absent if the broker is a machine of its own. */
   readonly machine?: string | undefined;
+  /** Set while the cluster routes around the broker: `slow-disk`, `full-disk` or `flapping`. */
+  readonly degraded?: string | undefined;
+  /** Set once that symptom has gone: the whole length of the probation that the broker is serving. */
+  readonly probationMs?: number | undefined;
 }
 
 export const BrokerDescription = {
@@ -1018,6 +1022,8 @@ export const BrokerDescription = {
     if (message.leaders !== 0) writer.uint32(48).uint32(message.leaders);
     if (message.replicas !== 0) writer.uint32(56).uint32(message.replicas);
     if (message.machine !== undefined) writer.uint32(202).string(message.machine);
+    if (message.degraded !== undefined) writer.uint32(242).string(message.degraded);
+    if (message.probationMs !== undefined) writer.uint32(248).uint32(message.probationMs);
     return writer;
   },
   encode(message: BrokerDescription): readonly Uint8Array[] {
@@ -1032,6 +1038,8 @@ export const BrokerDescription = {
     let leaders_: number = 0;
     let replicas_: number = 0;
     let machine_: string | undefined = undefined;
+    let degraded_: string | undefined = undefined;
+    let probationMs_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1043,11 +1051,13 @@ export const BrokerDescription = {
         case 48: leaders_ = reader.uint32(); break;
         case 56: replicas_ = reader.uint32(); break;
         case 202: machine_ = countValue(reader.string()); break;
+        case 242: degraded_ = countValue(reader.string()); break;
+        case 248: probationMs_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, address: address_, rack: rack_, state: state_, brokerEpoch: brokerEpoch_, leaders: leaders_, replicas: replicas_, machine: machine_ };
+    return { nodeId: nodeId_, address: address_, rack: rack_, state: state_, brokerEpoch: brokerEpoch_, leaders: leaders_, replicas: replicas_, machine: machine_, degraded: degraded_, probationMs: probationMs_ };
   },
   decode(bytes: Uint8Array): BrokerDescription {
     return decodeMessage('BrokerDescription', bytes, (reader) => BrokerDescription.read(reader, reader.len));

@@ -273,6 +273,10 @@ export interface HeartbeatResponse {
   readonly wallMs: number;
   /** This heartbeat unfenced the broker, which may not know that it was fenced. */
   readonly wasFenced: boolean;
+  /** The controller is comparing disks, so an idle broker should flush something to measure its own. */
+  readonly wantsDiskProbe: boolean;
+  /** This broker's disk is slow, so it should not wait for a controller on that disk for metadata. */
+  readonly isDiskSlow: boolean;
 }
 
 export const HeartbeatResponse = {
@@ -287,6 +291,8 @@ export const HeartbeatResponse = {
     if (message.term !== 0) writeVarint64(writer.uint32(64), 'uint64', message.term);
     if (message.wallMs !== 0) writeVarint64(writer.uint32(72), 'uint64', message.wallMs);
     if (message.wasFenced) writer.uint32(80).bool(message.wasFenced);
+    if (message.wantsDiskProbe) writer.uint32(88).bool(message.wantsDiskProbe);
+    if (message.isDiskSlow) writer.uint32(96).bool(message.isDiskSlow);
     return writer;
   },
   encode(message: HeartbeatResponse): readonly Uint8Array[] {
@@ -303,6 +309,8 @@ export const HeartbeatResponse = {
     let term_: Term = 0 as Term;
     let wallMs_: number = 0;
     let wasFenced_: boolean = false;
+    let wantsDiskProbe_: boolean = false;
+    let isDiskSlow_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -316,11 +324,13 @@ export const HeartbeatResponse = {
         case 64: term_ = applyBrand(makeTerm, readVarint64(reader, 'uint64', 'term'), 'term'); break;
         case 72: wallMs_ = readVarint64(reader, 'uint64', 'wall_ms'); break;
         case 80: wasFenced_ = reader.bool(); break;
+        case 88: wantsDiskProbe_ = reader.bool(); break;
+        case 96: isDiskSlow_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_, wallMs: wallMs_, wasFenced: wasFenced_ };
+    return { isActive: isActive_, renewsLease: renewsLease_, fenced: fenced_, mayShutDown: mayShutDown_, nextStorageStamp: nextStorageStamp_, sessionMs: sessionMs_, revision: revision_, term: term_, wallMs: wallMs_, wasFenced: wasFenced_, wantsDiskProbe: wantsDiskProbe_, isDiskSlow: isDiskSlow_ };
   },
   decode(bytes: Uint8Array): HeartbeatResponse {
     return decodeMessage('HeartbeatResponse', bytes, (reader) => HeartbeatResponse.read(reader, reader.len));

@@ -1,0 +1,207 @@
+/** The rules for degraded brokers, as checks on the pure cores. Tests and mutants both run them. */
+import { deepStrictEqual as equal } from 'node:assert';
+import {
+  claimFasterController,
+  createDegradationTracker,
+  needsDiskProbes,
+  observeBrokers,
+} from '../../../../../controller/state/core/brokers/degradation.ts';
+import {
+  advanceSessionClock,
+  recordDisk,
+  renewSession,
+} from '../../../../../controller/state/core/brokers/sessions.ts';
+import { isSidelined } from '../../../../../proto/metadata/eligibility.ts';
+import { nodeId } from '../../../../../proto/model/ids.ts';
+import { partitionEpoch } from '../../../../../proto/model/offset.ts';
+import {
+  applyInput,
+  leader,
+  metadata,
+  nodes,
+  report,
+} from '../../../../broker/replication/core/builders.ts';
+import { DecisionWorld } from '../../decision-world.ts';
+
+/** A flush latency in milliseconds, or another condition of a broker. */
+type Condition = number | 'full' | 'idle' | 'silent';
+
+class SickWorld extends DecisionWorld {
+  /** Lets time pass, with one condition for each broker from 1 on. */
+  pass(seconds: number, ...conditions: Condition[]): this {
+    const { sessions, degradation } = this.maintenance;
+    for (let step = 0; step < 2 * seconds; step++) {
+      this.nowMs += 500;
+      advanceSessionClock(sessions, 500);
+      for (const [index, condition] of conditions.entries()) {
+        if (condition === 'silent') continue;
+        const { nodeId: id, brokerEpoch } = this.broker(index + 1);
+        const flushMs = typeof condition === 'number' ? condition : undefined;
+        renewSession(sessions, id, brokerEpoch);
+        recordDisk(sessions, id, {
+          flushMs,
+          diskFull: condition === 'full',
+          diskFreeBytes: 0,
+          diskTotalBytes: 0,
+        });
+        this.heartbeat(id);
+      }
+      observeBrokers(degradation, sessions, this.image);
+      this.settle();
+    }
+    return this;
+  }
+
+  get causes(): string {
+    return this.image.brokers
+      .values()
+      .map(({ degradation }) => degradation?.cause ?? '-')
+      .join(' ');
+  }
+
+  withTopic(replicas: number[], config: Record<string, string> = {}): this {
+    this.createTopic('t', {
+      assignment: [nodes(...replicas)],
+      config: new Map(Object.entries(config)),
+    });
+    return this;
+  }
+
+  isSidelined(id: number): boolean {
+    return isSidelined(
+      this.image,
+      { topic: this.topic('t'), partition: this.partition('t') },
+      nodeId(id),
+    );
+  }
+}
+
+const withSlowThird = () => new SickWorld().pass(11, 1, 1, 900);
+const degraded = new Map([[nodeId(3), 'sidelined' as const]]);
+
+function proposedIsr({ role }: ReturnType<typeof leader>) {
+  return role.kind === 'leader' ? role.pending?.proposal.isr.map((member) => member.nodeId) : [];
+}
+
+export const degradationRules: Readonly<Record<string, () => void>> = {
+  'a disk is degraded only once it has been slow for a while'() {
+    const world = new SickWorld();
+    for (let i = 0; i < 5; i++) equal(world.pass(5, 1, 1, 1).pass(8, 1, 1, 5_000).causes, '- - -');
+    equal(world.pass(3, 1, 1, 5_000).causes, '- - slow-disk');
+  },
+  'a disk is not slow unless it is above the limit and far behind most others'() {
+    const cases: Condition[][] = [
+      [1, 1, 150],
+      [100, 100, 400],
+      [1, 900, 900],
+      [300, 300, 9_000],
+      ['idle', 'idle', 900],
+    ];
+    for (const disks of cases) equal(new SickWorld().pass(20, ...disks).causes, '- - -');
+  },
+  'the shards of a machine count once in the comparison'() {
+    const world = new SickWorld([1, 2, 3, 4, 5]);
+    for (const id of [3, 4, 5]) world.restart(id, 2, { machine: 'big' });
+    equal(world.pass(11, 1, 1, 900, 900, 900).causes, '- - slow-disk slow-disk slow-disk');
+  },
+  'a full broker is degraded unless every broker is full'() {
+    equal(new SickWorld().pass(3, 1, 'full', 'full').causes, '- full-disk full-disk');
+    equal(new SickWorld().pass(20, 'full', 'full', 'full').causes, '- - -');
+  },
+  'a broker is flapping at its third lost lease, unless the others lose theirs too'() {
+    const alone = new SickWorld().pass(1, 1, 1, 1);
+    const together = new SickWorld().pass(1, 1, 1, 1);
+    for (const expected of ['- - -', '- - -', '- - flapping']) {
+      equal(alone.pass(4, 1, 1, 'silent').pass(1, 1, 1, 1).causes, expected);
+      equal(together.pass(4, 1, 'silent', 'silent').pass(1, 1, 1, 1).causes, '- - -');
+    }
+  },
+  'restarts are not flapping, and end a degradation'() {
+    const world = withSlowThird();
+    for (let start = 2; start < 6; start++) {
+      world.pass(4, 1, 1, 'silent').restart(3, start);
+      equal(world.pass(1, 1, 1, 1).causes, '- - -');
+    }
+  },
+  'probation doubles with each relapse'() {
+    const world = new SickWorld();
+    for (const seconds of [30, 60, 120]) {
+      equal(world.pass(11, 1, 1, 900).pass(seconds, 1, 1, 1).causes, '- - slow-disk');
+      equal(world.pass(8, 1, 1, 1).causes, '- - -');
+    }
+  },
+  'a slow disk recovers only by being measured well below the limit'() {
+    for (const condition of ['idle', 190] as const)
+      equal(withSlowThird().pass(60, 1, 1, condition).causes, '- - slow-disk');
+  },
+  'a slow broker is restored when the others become slow too'() {
+    equal(withSlowThird().pass(40, 900, 900, 900).causes, '- - -');
+  },
+  'idle disks are probed only while some disk is suspect'() {
+    equal(needsDiskProbes(new SickWorld().pass(1, 1, 1, 1).maintenance.degradation), false);
+    equal(needsDiskProbes(withSlowThird().pass(9, 1, 1, 1).maintenance.degradation), true);
+  },
+  'a new controller keeps a degradation, or ends it if auto-degrade is off'() {
+    for (const isEnabled of [true, false]) {
+      const world = withSlowThird();
+      const before = world.broker(3).degradation;
+      const { degradation } = world.maintenance;
+      Object.assign(degradation, createDegradationTracker({ ...degradation.options, isEnabled }));
+      equal(world.pass(1, 1, 1, 'idle').broker(3).degradation, isEnabled ? before : undefined);
+    }
+  },
+  'only a slow controller hands over the quorum, and not twice in a row'() {
+    const { degradation } = withSlowThird().maintenance;
+    const claims = nodes(1, 3, 3).map((id) =>
+      claimFasterController(degradation, id, () => nodes(3, 2)),
+    );
+    equal(claims, [undefined, 2, undefined]);
+  },
+  'leadership moves off a degraded broker, but not to another'() {
+    const successor = (...replicas: number[]) =>
+      new SickWorld().withTopic(replicas).pass(3, 1, 'full', 'full').partition('t').successor;
+    equal([successor(3, 2, 1), successor(3, 2)], [1, undefined]);
+  },
+  'a degraded preferred leader does not get its leadership back'() {
+    const { leader: id, partitionEpoch: epoch } = withSlowThird()
+      .withTopic([3, 1])
+      .pass(30, 1, 1, 900)
+      .partition('t');
+    equal([id, epoch], [1, 1]);
+  },
+  'a replica is sidelined only while min ISR, k and two healthy copies remain'() {
+    const sidelines = (replicas: number[], config = {}) =>
+      withSlowThird().withTopic(replicas, config).isSidelined(3);
+    equal(sidelines([1, 2, 3]), true);
+    equal(sidelines([1, 2, 3], { 'min.insync.replicas': '3' }), false);
+    equal(sidelines([1, 2, 3], { 'semi.sync.replicas': '3' }), false);
+    equal(sidelines([1, 3], { 'min.insync.replicas': '1', 'semi.sync.replicas': '1' }), false);
+  },
+  'a stopping broker waits until the sidelined replica has taken its place'() {
+    const world = withSlowThird().withTopic([1, 2, 3]);
+    world.propose(world.proposal('t', [1, 2]));
+    equal(world.heartbeat(2, { wantsShutdown: true }).mayShutDown, false);
+    equal(world.isSidelined(3), false);
+    world.propose(world.proposal('t', [1, 2, 3]));
+    equal(world.heartbeat(2, { wantsShutdown: true }).mayShutDown, true);
+  },
+  'a leader sidelines a follower only if the others are connected and still in the ISR'() {
+    const [usual, disconnected, shrunk] = [leader(), leader({}, {}, [3]), leader()] as const;
+    if (shrunk.role.kind === 'leader')
+      shrunk.role.committed = {
+        ...shrunk.role.committed,
+        isr: nodes(1, 3),
+        partitionEpoch: partitionEpoch(2),
+      };
+    const proposals = [usual, disconnected, shrunk].map((state) => {
+      applyInput(state, { kind: 'metadata', metadata: metadata({ degraded }) });
+      return proposedIsr(state);
+    });
+    equal(proposals, [[1, 2], undefined, undefined]);
+  },
+  'a sidelined follower does not rejoin by catching up'() {
+    const state = leader({ degraded, isr: nodes(1, 2) });
+    report(state, 3, 0);
+    equal(proposedIsr(state), undefined);
+  },
+};

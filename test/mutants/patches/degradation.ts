@@ -1,0 +1,205 @@
+/** Mutants of the rules for slow, full and flapping brokers. */
+import type { Mutant } from '../patch.ts';
+
+export const degradationMutants: readonly Mutant[] = [
+  {
+    name: 'degradation/degrade-at-once',
+    rule: 'B3.21',
+    breaks: 'One slow flush degrades a broker.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: 'seen.scores[each] === 1',
+        replace: 'seen.scores[each] > 0',
+      },
+    ],
+  },
+  {
+    name: 'degradation/ignore-slow-peers',
+    rule: 'B3.21',
+    breaks: 'A broker is degraded although every disk is slow.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: '(disk?.flushMs ?? Infinity) < fastMs',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'degradation/ignore-full-peers',
+    rule: 'B3.21',
+    breaks: 'A broker is degraded although every disk is full.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: 'other.disk?.diskFull === false',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'degradation/ignore-flapping-peers',
+    rule: 'B3.21',
+    breaks: 'A broker is blamed for leases that most brokers lose.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: 'recent(other).length < losses / 2',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'degradation/count-shards',
+    rule: 'B3.21',
+    breaks: 'The shards of one slow machine pass for a majority.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: 'broker.machine ?? nodeId',
+        replace: 'nodeId',
+      },
+    ],
+  },
+  {
+    name: 'degradation/sideline-below-min-isr',
+    rule: 'B3.22',
+    breaks: 'A degraded replica leaves an ISR that needs it for min ISR or k.',
+    patches: [
+      {
+        file: 'proto/metadata/eligibility.ts',
+        find: 'Math.max(copiesForWrites({ topic, partition }), 2)',
+        replace: '2',
+      },
+    ],
+  },
+  {
+    name: 'degradation/sideline-to-one-copy',
+    rule: 'B3.22',
+    breaks: 'A degraded replica leaves a single copy behind.',
+    patches: [
+      {
+        file: 'proto/metadata/eligibility.ts',
+        find: 'Math.max(copiesForWrites({ topic, partition }), 2)',
+        replace: 'copiesForWrites({ topic, partition })',
+      },
+    ],
+  },
+  {
+    name: 'degradation/sideline-on-stale-isr',
+    rule: 'B3.22',
+    breaks: 'A leader counts copies that have already left the ISR.',
+    patches: [
+      {
+        file: 'broker/replication/core/proposals.ts',
+        find: 'metadata.partitionEpoch !== committed.partitionEpoch',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'degradation/count-disconnected-copy',
+    rule: 'B3.22',
+    breaks: 'A leader relies on a follower that has no stream.',
+    patches: [
+      {
+        file: 'broker/replication/core/proposals.ts',
+        find: 'areConnected && kept.length',
+        replace: 'kept.length',
+      },
+    ],
+  },
+  {
+    name: 'degradation/rejoin-while-sidelined',
+    rule: 'B3.22',
+    breaks: 'A degraded replica leaves and rejoins the ISR forever.',
+    patches: [
+      {
+        file: 'broker/replication/core/joining.ts',
+        find: 'isSidelinedIn(state.metadata, nodeId)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'degradation/count-stopping-copy',
+    rule: 'B3.23',
+    breaks: 'A degraded replica stays out while another broker stops.',
+    patches: [
+      { file: 'proto/metadata/eligibility.ts', find: 'isServing(image, other)', replace: 'true' },
+    ],
+  },
+  {
+    name: 'degradation/stop-before-rejoin',
+    rule: 'B3.23',
+    breaks: 'A controlled shutdown takes a partition below min ISR.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/heartbeat.ts',
+        find: '!awaitsDegradedReplica(image, context, nodeId)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'degradation/transfer-to-degraded',
+    rule: 'B3.24',
+    breaks: 'Degraded brokers pass leadership back and forth.',
+    patches: [
+      {
+        file: 'controller/state/core/elections/successor.ts',
+        find: '!isImpaired(image, avoided, node)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'degradation/prefer-degraded-leader',
+    rule: 'B3.24',
+    breaks: 'Leader balancing returns leadership to a degraded broker.',
+    patches: [
+      {
+        file: 'controller/state/core/elections/transfers.ts',
+        find: 'isImpaired(image, transfers, preferred)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'degradation/skip-probation',
+    rule: 'B3.25',
+    breaks: 'A broker is restored as soon as its symptom has gone.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: 'seen.servedProbationMs < (current?.probationMs ?? 0)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'degradation/fixed-probation',
+    rule: 'B3.25',
+    breaks: 'Probation does not grow with relapses.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: '2 * last.probationMs',
+        replace: 'last.probationMs',
+      },
+    ],
+  },
+  {
+    name: 'degradation/recover-unmeasured',
+    rule: 'B3.25',
+    breaks: 'An idle disk counts as fast.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/degradation.ts',
+        find: 'if (disk.flushMs === undefined) return;',
+        replace: "if (disk.flushMs === undefined) return weigh('slow-disk', rates.recovery);",
+      },
+    ],
+  },
+];
