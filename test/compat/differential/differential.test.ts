@@ -33,8 +33,8 @@ const {
 const families = allFamilies.filter(({ name }) => onlyFamilies?.split(',').includes(name) ?? true);
 const concurrency = 16;
 const maxReports = 10;
-/** A family must reach all of its goals within this many seeds. */
-const seedsForGoals = 50;
+/** Within this many seeds, a family must reach half of its goals, and all of them. */
+const seedsForGoals = { half: 10, all: 50 };
 
 it('Highwater responds as Apache Kafka does, apart from the listed differences', async (context) => {
   expect(families, `DIFF_FAMILY takes ${allFamilies.map(({ name }) => name).join()}`).not.toEqual(
@@ -89,7 +89,8 @@ async function runFamily(addresses: Addresses, family: Family, seeds: number[]):
     process.stdout.write(['', failure.summary, rerun, ...steps, failure.details, ''].join('\n'));
   }
   const missed = family.goals.filter((goal) => !results.some(({ reached }) => reached.has(goal)));
-  if (seeds.length >= seedsForGoals && missed.length > 0)
+  const mayMiss = seeds.length < seedsForGoals.all ? family.goals.length / 2 : 0;
+  if (seeds.length >= seedsForGoals.half && missed.length > mayMiss)
     problems.add(`never reached ${missed.join(', ')}`);
   const figures = [
     `${results.length} sequences`,

@@ -74,6 +74,9 @@ async function commitUnusual(
   offset?: number,
 ): Promise<void> {
   const committedMetadata = s.mostly('größe', null, '', 'x'.repeat(4096), 'x'.repeat(4097));
+  // A refused commit creates a group in Kafka's memory, which reads see only after some later write.
+  if (committedMetadata?.length === 4097)
+    await new OffsetSteps(s, s.name('g'), topic).commit(outsider);
   const partitions = indexes.map((partitionIndex) => ({
     partitionIndex,
     committedOffset: offset ?? s.pick([0, 7, 2 ** 40]),
