@@ -318,7 +318,6 @@ export class GroupApi {
   ): Promise<(Failure | undefined)[]> {
     const { coordinator, metadata } = this.#options;
     this.#authorize(context, 'delete', group);
-    await this.#waitForMarkers(context, group);
     const toFailure = (code: ErrorCode | undefined) => code && createFailure(code);
     const failures = partitions.map(
       (ref) => this.checkTopic(context, 'read', ref) ?? toFailure(lookupError(metadata.image, ref)),

@@ -82,8 +82,10 @@ class ClassicGroup {
     const s = this.#s;
     for (let round = 0; round < 7; round++) {
       await this.#probe();
-      if (this.#members.length === 0 || s.oneIn(3)) await this.#add(`m${round}`);
-      else if (s.oneIn(3)) await this.#remove(s.pick(this.#members));
+      const change =
+        this.#members.length === 0 ? 'add' : s.pick(['add', 'add', 'remove', 'rejoin', 'rejoin']);
+      if (change === 'add') await this.#add(`m${round}`);
+      else if (change === 'remove') await this.#remove(s.pick(this.#members));
       else await this.#rejoin(s.pick(this.#members));
       await this.#probe();
       if (!s.oneIn(4)) await this.#syncAll();
@@ -301,8 +303,9 @@ class ClassicGroup {
       { groups: [this.#groupId] },
       {
         view: ({ groups }) =>
-          groups.map(({ errorMessage: _, members, ...rest }) => ({
+          groups.map(({ members, ...rest }) => ({
             ...rest,
+            errorMessage: null,
             members: this.#byLabel(members),
           })),
         tags: await this.#offsets.tags(),
