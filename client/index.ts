@@ -20,7 +20,9 @@ export type {
   EffectiveTopicConfig,
   ExplicitTopicConfig,
   TopicConfig,
+  TopicDefaults,
 } from '../proto/model/topic-config.ts';
+export type { InheritableSettingName } from '../proto/model/topic-defaults.ts';
 export type { TopicSettingName, TopicSettingValue } from '../proto/model/topic-settings.ts';
 export type { UserInfo } from '../proto/model/users.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';

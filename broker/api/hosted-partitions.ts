@@ -17,6 +17,7 @@ import type {
 import { limits } from '../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import type { TimestampLimits } from '../../proto/records/produce-check.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 
@@ -24,7 +25,10 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 export const noTopicId = '' as TopicId;
 
 export interface HostedTopic
-  extends Partial<Pick<TopicSettings, 'usesLogAppendTime' | 'kafkaAcksOne' | 'guardLock'>> {
+  extends Partial<
+      Pick<TopicSettings, 'usesLogAppendTime' | 'kafkaAcksOne' | 'guardLock' | 'compacts'>
+    >,
+    TimestampLimits {
   readonly topicId: TopicId;
   readonly name: string;
   /** The topic's `max.message.bytes`. */
@@ -63,19 +67,22 @@ export function hostedPartitions(
           kind: 'failed',
           failure: explainMissing(nodeId, image(), ref, replicas() !== undefined),
         };
-      const { topicId, name, settings } = topic;
-      const {
-        maxMessageBytes: maxBatchBytes,
-        usesLogAppendTime,
-        kafkaAcksOne,
-        guardLock,
-      } = settings;
-      return {
-        kind: 'hosted',
-        topic: { topicId, name, maxBatchBytes, usesLogAppendTime, kafkaAcksOne, guardLock },
-        replica,
-      };
+      return { kind: 'hosted', topic: toHostedTopic(topic), replica };
     },
+  };
+}
+
+function toHostedTopic({ topicId, name, settings }: TopicImage): HostedTopic {
+  return {
+    topicId,
+    name,
+    maxBatchBytes: settings.maxMessageBytes,
+    usesLogAppendTime: settings.usesLogAppendTime,
+    maxTimestampAheadMs: settings.maxTimestampAheadMs,
+    maxTimestampBehindMs: settings.maxTimestampBehindMs,
+    compacts: settings.compacts,
+    kafkaAcksOne: settings.kafkaAcksOne,
+    guardLock: settings.guardLock,
   };
 }
 

@@ -160,7 +160,7 @@ async function openLogs(
   { damage, omissions }: Record<'damage' | 'omissions', string[]>,
 ): Promise<ArchivedLog[]> {
   const { topicId, name } = topic;
-  const { remoteStorage, isTiered } = readTopicSettings(topic.config);
+  const { remoteStorage, isTiered } = readTopicSettings(topic.config, topic.defaults);
   if (!remoteStorage) {
     omissions.push(`the records of "${name}", which does not have remote.storage.enable`);
     return [];

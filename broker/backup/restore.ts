@@ -44,6 +44,8 @@ export interface NewTopic {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly config: ReadonlyMap<string, string>;
+  /** The defaults that the topic followed. Where the target's differ, it keeps these as its own. */
+  readonly defaults: ReadonlyMap<string, string>;
   readonly takeover: Takeover | undefined;
 }
 
@@ -150,6 +152,7 @@ export class Restore {
       resumes: existing?.topicId,
       partitions: source.partitions,
       replicationFactor: Math.min(source.replicationFactor, this.#target.machineCount),
+      defaults: source.defaults,
       config: new Map([
         ...source.config,
         ...overrides,
@@ -168,13 +171,14 @@ export class Restore {
   #planTakeover({
     topicId,
     config,
+    defaults,
     logs,
     isDamaged,
     deletedAtMs,
   }: SourceTopic): Takeover | undefined {
     if (
       !this.#options.takesOver ||
-      !readTopicSettings(config).isTiered ||
+      !readTopicSettings(config, defaults).isTiered ||
       isDamaged ||
       deletedAtMs !== undefined
     )

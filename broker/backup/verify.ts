@@ -50,9 +50,9 @@ export async function verifyBucket(
     const metadata = await backup.metadata.read().catch(noteDamage);
     if (metadata === undefined) continue;
     report.backups.push({ clusterId: backup.clusterId, metadata });
-    for (const { topicId, name, config, partitions } of metadata.topics) {
+    for (const { topicId, name, config, defaults, partitions } of metadata.topics) {
       names.set(topicId, name);
-      const { remoteStorage, isTiered } = readTopicSettings(config);
+      const { remoteStorage, isTiered } = readTopicSettings(config, defaults);
       if (!remoteStorage) continue;
       for (let index = 0; index < partitions; index++) {
         const key = { topicId, partition: partitionNumber(index) };

@@ -186,6 +186,7 @@ async function restoreFrom(
     return source.damage.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
   }
   try {
+    if (topic === undefined) await target.restoreTopicDefaults(source.metadata.records, onMissing);
     await restore.run(plans, ({ name }) => output.note(`Restored topic "${name}".`));
     if (topic === undefined) await target.restoreMetadata(source.metadata.records, onMissing);
   } catch (error) {
@@ -321,7 +322,7 @@ function* warnings(
     yield `rewinding ${plural(rewound, 'group offset')} in "${name}" to the end of the restored records`;
   if (replicationFactor < source.replicationFactor)
     yield `"${name}" had ${source.replicationFactor} replicas, but this cluster has only ${plural(replicationFactor, 'machine')}`;
-  const { deletes, retentionMs = Infinity } = readTopicSettings(config);
+  const { deletes, retentionMs = Infinity } = readTopicSettings(config, source.defaults);
   const hasExpired = ({ objects, uploadedAtMs = nowMs }: ArchivedLog): boolean =>
     nowMs - (objects[0]?.maxTimestamp ?? uploadedAtMs) > retentionMs;
   if (deletes && source.logs.some(hasExpired))

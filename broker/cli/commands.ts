@@ -40,6 +40,11 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/topic.ts')).topicAlterCommand,
   },
   {
+    name: 'topic defaults',
+    summary: 'Show or change the cluster-wide defaults for topics.',
+    load: async () => (await import('../../client/cli/commands/topic.ts')).topicDefaultsCommand,
+  },
+  {
     name: 'topic delete',
     summary: 'Delete a topic, or the old records of one partition.',
     load: async () => (await import('../../client/cli/commands/topic.ts')).topicDeleteCommand,

@@ -14,6 +14,11 @@ import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.t
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, type Revision } from '../../proto/model/offset.ts';
+import {
+  brokerSettingName,
+  preserveSettings,
+  topicDefaultSettings,
+} from '../../proto/model/topic-defaults.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type {
   NewTopic,
@@ -48,8 +53,17 @@ export class ClientRestoreTarget implements RestoreTarget {
 
   async createTopic(topic: NewTopic, validateOnly: boolean): Promise<TopicId> {
     try {
+      const config = preserveSettings(
+        { ...topic, replicas: topic.replicationFactor },
+        await this.#topicDefaults(),
+      );
       return (
-        await this.#change(adminService.createTopic, { ...topic, assignment: [], validateOnly })
+        await this.#change(adminService.createTopic, {
+          ...topic,
+          config,
+          assignment: [],
+          validateOnly,
+        })
       ).topicId;
     } catch (cause) {
       const { code, message, outcome } = HighwaterError.from(cause);
@@ -119,6 +133,30 @@ export class ClientRestoreTarget implements RestoreTarget {
     return error === undefined;
   }
 
+  /**
+   * Adopts the backup's topic defaults, except those that the cluster has set itself. A cluster that
+   * already has topics adopts none, because a shorter retention would delete their records.
+   */
+  async restoreTopicDefaults(
+    records: readonly MetadataRecord[],
+    onMissing: RestoreOptions['onMissing'],
+  ): Promise<void> {
+    const [saved, current] = [sharedSettings(records), await this.#topicDefaults()];
+    const topics = await this.#client.admin.listTopics(this.#limits);
+    const isEmpty = topics.every(({ isInternal }) => isInternal);
+    const set = new Map<string, string>();
+    for (const { name } of topicDefaultSettings) {
+      const value = saved.get(brokerSettingName(name));
+      if (value === undefined || value === current.get(name)) continue;
+      if (isEmpty && !current.has(name)) set.set(brokerSettingName(name), value);
+      else
+        onMissing(
+          `the topic default ${name}=${value}, because this cluster has its own topics or default; restored topics keep their values, and "highwater topic defaults" sets it for all`,
+        );
+    }
+    if (set.size > 0) await this.#change(adminService.alterBroker, { set, reset: [] });
+  }
+
   /** Applies the backup's other metadata. Users, quotas and queues that already exist are kept. */
   async restoreMetadata(
     records: readonly MetadataRecord[],
@@ -130,8 +168,6 @@ export class ClientRestoreTarget implements RestoreTarget {
     const userNames = new Set(users.map(({ name }) => name));
     const limited = new Set(quotas.map(({ principal }) => principal));
     for (const { body } of records) {
-      if (body?.kind === 'brokerConfigChanged')
-        await this.#change(adminService.alterBroker, { set: body.value.config, reset: [] });
       if (body?.kind === 'quotaChanged' && !limited.has(body.value.principal))
         await this.#change(adminService.alterQuota, { ...body.value, validateOnly: false });
       if (body?.kind === 'userChanged' && !userNames.has(body.value.name))
@@ -149,6 +185,10 @@ export class ClientRestoreTarget implements RestoreTarget {
           onMissing(`queue "${body.value.name}": ${message}`);
         });
     }
+    // These follow the queues, which may be older than the rule for naming dead-letter topics.
+    const set = sharedSettings(records);
+    for (const { name } of topicDefaultSettings) set.delete(brokerSettingName(name));
+    if (set.size > 0) await this.#change(adminService.alterBroker, { set, reset: [] });
     // ACLs come last because they let applications in, and denials come before what they override.
     const acls = records.flatMap(({ body }) => (body?.kind === 'aclAdded' ? body.value : []));
     acls.sort((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'));
@@ -165,6 +205,15 @@ export class ClientRestoreTarget implements RestoreTarget {
     const current = await calls.call(adminService.describeGroupConfig, { group }, this.#limits);
     if (current.config.size === 0)
       await this.#change(adminService.alterGroup, { group, set: config, reset: [] });
+  }
+
+  async #topicDefaults(): Promise<Map<string, string>> {
+    const settings = await this.#client.admin.describeTopicDefaults(this.#limits);
+    return new Map(
+      settings
+        .filter(({ isClusterDefault }) => isClusterDefault)
+        .map(({ name, value }) => [name, value]),
+    );
   }
 
   /** Unlike CreateQueue, this adds no default settings. */
@@ -194,6 +243,15 @@ export class ClientRestoreTarget implements RestoreTarget {
       this.#limits,
     );
   }
+}
+
+/** The settings that the backed-up cluster had for all brokers. */
+function sharedSettings(records: readonly MetadataRecord[]): Map<string, string> {
+  return new Map(
+    records.flatMap(({ body }) =>
+      body?.kind === 'brokerConfigChanged' ? [...body.value.config] : [],
+    ),
+  );
 }
 
 function topicGone(name: string): HighwaterError {

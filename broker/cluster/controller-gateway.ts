@@ -34,6 +34,24 @@ export interface VoterLiveness {
   readonly unresponsive: readonly NodeId[];
   /** What that controller is doing about the replicas of fenced brokers. */
   readonly repairs: readonly RepairStatus[];
+  /** Undefined if the controller has just stopped being the active one. */
+  readonly progress?: QuorumProgress | undefined;
+}
+
+/** How far each node has followed the metadata log. The fields are documented in `control.proto`. */
+interface QuorumProgress {
+  readonly leader: NodeId;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly voters: readonly NodeProgress[];
+  readonly observers: readonly NodeProgress[];
+}
+
+export interface NodeProgress {
+  readonly nodeId: NodeId;
+  readonly storageId: string;
+  readonly index?: number | undefined;
+  readonly contactAtMs?: number | undefined;
 }
 
 export interface ControllerWait {

@@ -61,7 +61,7 @@ export const actions: Readonly<Record<string, Operation>> = {
     admin.createTopic(
       {
         name: fields.required('topic'),
-        partitions: fields.integer('partitions'),
+        ...(fields.has('partitions') && { partitions: fields.integer('partitions') }),
         config: Object.fromEntries(fields.pairs('settings')),
         ...(fields.has('replicas') && { replicationFactor: fields.integer('replicas') }),
       },

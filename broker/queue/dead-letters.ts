@@ -2,7 +2,12 @@
 
 import { topicNamed } from '../../proto/metadata/image.ts';
 import { totalLength } from '../../proto/model/buffer-retention.ts';
-import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import {
+  deadLetterHeaderPrefix,
+  deadLetterKey,
+  isDeadLetterHeader,
+  kafkaDeadLetterHeaderPrefix,
+} from '../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { type PartitionNumber, partitionNumber } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
@@ -53,7 +58,7 @@ export class DeadLetterWriter {
 
   /** Writes the first few letters with `acks=all`, and returns the offsets that need none any more. */
   async write(
-    { topics, deadLetter: topic }: QueueSettings,
+    { topics, deadLetter: topic, copiesDeadRecords }: QueueSettings,
     dying: readonly DyingRecord[],
   ): Promise<Offset[]> {
     const deaths = new Map(dying.map((record) => [record.offset, record]));
@@ -68,11 +73,16 @@ export class DeadLetterWriter {
       [...deaths.keys()],
       maxWriteBytes,
     );
+    const target = topicNamed(this.#options.metadata.image, topic)?.settings;
+    const format = {
+      copiesRecord: copiesDeadRecords,
+      hasKafkaHeaders: target?.hasKafkaDeadLetterHeaders ?? false,
+    };
     const letters = selected.flatMap(({ batch, indexes }) =>
       indexes.map((index) => {
         const death = deaths.get(batch.offsetAt(index));
         invariant(death !== undefined, 'only dying records were selected');
-        return buildLetter(batch.cursorAt(index), this.#origin, death);
+        return buildLetter(batch.cursorAt(index), this.#origin, death, format);
       }),
     );
     const isWritten =
@@ -120,6 +130,7 @@ function buildLetter(
   cursor: RecordCursor,
   origin: Origin,
   { attempts, reason }: DyingRecord,
+  format: { readonly copiesRecord: boolean; readonly hasKafkaHeaders: boolean },
 ): Letter {
   const details = {
     ...origin,
@@ -128,22 +139,37 @@ function buildLetter(
     attempts,
     error: reason,
   };
+  const kafkaDetails = {
+    ...origin,
+    offset: cursor.offset,
+    'delivery.count': attempts,
+    message: reason,
+  };
+  const explanation = [
+    ...toHeaders(details),
+    ...(format.hasKafkaHeaders ? toHeaders(kafkaDetails, kafkaDeadLetterHeaderPrefix) : []),
+  ];
+  const pointer = {
+    key: Buffer.from(deadLetterKey(origin.topic, origin.partition, cursor.offset)),
+    value: Buffer.alloc(0),
+    headers: [...explanation, ...toHeaders({ omitted: true })],
+  };
+  if (!format.copiesRecord) return [{ ...pointer, key: undefined, value: undefined }, pointer];
   const headers = cursor
     .headers(maxExaminedHeaders)
-    .filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix))
+    .filter((header) => !isDeadLetterHeader(header))
     .map(({ key, value }) => ({ key, value: value ?? undefined }));
   const record = { key: cursor.key() ?? undefined, value: cursor.value() ?? undefined, headers };
-  const pointer = {
-    key: Buffer.from(`${origin.topic}/${origin.partition}@${cursor.offset}`),
-    value: Buffer.alloc(0),
-    headers: toHeaders({ ...details, omitted: true }),
-  };
-  return [{ ...record, headers: [...headers, ...toHeaders(details)] }, record, pointer];
+  const explained = { ...record, headers: [...headers, ...explanation] };
+  if (record.key !== undefined) return [explained, record, pointer];
+  // A compacted topic refuses a letter without a key.
+  const { key } = pointer;
+  return [explained, { ...explained, key }, record, { ...record, key }, pointer];
 }
 
-function toHeaders(details: object): PlainRecord['headers'] {
+function toHeaders(details: object, prefix = deadLetterHeaderPrefix): PlainRecord['headers'] {
   return Object.entries(details).map(([name, value]) => ({
-    key: deadLetterHeaderPrefix + name,
+    key: prefix + name,
     value: Buffer.from(String(value)),
   }));
 }

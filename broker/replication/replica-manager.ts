@@ -123,7 +123,7 @@ export class ReplicaManager {
     const added: TopicIdPartition[] = [];
     for (const { before: previous, after: topic } of image.topics.changesSince(before.topics)) {
       if (topic !== undefined) {
-        if (previous?.config !== topic.config) this.#configure(topic);
+        if (previous?.settings !== topic.settings) this.#configure(topic);
         this.#applyTopic(previous, topic, added);
       } else if (previous !== undefined) this.#dropTopic(previous);
     }

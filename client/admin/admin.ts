@@ -1,5 +1,5 @@
 import type { TopicPartition } from '../../proto/model/ids.ts';
-import type { TopicConfig } from '../../proto/model/topic-config.ts';
+import type { TopicConfig, TopicDefaults } from '../../proto/model/topic-config.ts';
 import type { LogLevel } from '../../proto/runtime/logger.ts';
 import type { ClientContext } from '../client-context.ts';
 import { createQueueAdmin, type QueueAdmin } from '../queue/queue-admin.ts';
@@ -50,6 +50,7 @@ import {
 } from './statistics.ts';
 import {
   type ListOptions,
+  type SettingInfo,
   TopicAdmin,
   type TopicInfo,
   type TopicSpec,
@@ -86,6 +87,13 @@ export interface Admin extends QueueAdmin {
   deleteTopic(name: string, options?: RequestOptions): Promise<void>;
   /** Changes the given topic settings. A value of `undefined` resets a setting to its default. */
   alterTopic(name: string, config: TopicConfig, options?: RequestOptions): Promise<void>;
+  /**
+   * Changes cluster-wide defaults. They apply at once to every topic that does not have its own value,
+   * except internal topics. A value of `undefined` restores the built-in default.
+   */
+  alterTopicDefaults(defaults: TopicDefaults, options?: RequestOptions): Promise<void>;
+  /** Returns the settings that can have a cluster-wide default, with their current defaults. */
+  describeTopicDefaults(options?: RequestOptions): Promise<readonly SettingInfo[]>;
   /**
    * Increases a topic's partition count. Existing records are not redistributed.
    *
@@ -226,6 +234,8 @@ export function createAdmin(context: ClientContext): Admin {
     createTopic: (spec, options) => topics.create(spec, options),
     deleteTopic: (name, options) => topics.delete(name, options),
     alterTopic: (name, config, options) => topics.alter(name, config, options),
+    alterTopicDefaults: (defaults, options) => topics.alterDefaults(defaults, options),
+    describeTopicDefaults: (options) => topics.describeDefaults(options),
     addPartitions: (name, partitions, options) => topics.addPartitions(name, partitions, options),
     describeTopic: (name, options) => topics.describe(name, options),
     listTopics: (options) => topics.list(options),

@@ -70,14 +70,17 @@ export function fullDiskBlockers(
  * - While replicas are being added, those not yet in the ISR.
  * - After that, the lagging target replicas if too few are in sync to drop the old ones.
  */
-export function awaitedReplicas({ config }: TopicView, partition: Partition): readonly NodeId[] {
+export function awaitedReplicas(
+  { config, defaults }: TopicView,
+  partition: Partition,
+): readonly NodeId[] {
   const { leader, replicas, adding, removing, isr } = partition;
   if (leader === undefined) return replicas;
   const behind = (nodes: readonly NodeId[]) => nodes.filter((node) => !isr.includes(node));
   if (adding.length > 0) return behind(adding);
   const staying = targetReplicas(partition);
   const inSync = staying.length - behind(staying).length;
-  const settings = readTopicSettings(config);
+  const settings = readTopicSettings(config, defaults);
   // The metadata does not show whether semi-sync is in use. Assume that it is: otherwise a
   // reassignment that keeps its leader would have completed on reaching min ISR.
   const isDroppingFollowers = removing.length > 0 && !removing.includes(leader);

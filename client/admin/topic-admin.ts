@@ -10,7 +10,9 @@ import {
   type ExplicitTopicConfig,
   encodeTopicConfig,
   type TopicConfig,
+  type TopicDefaults,
 } from '../../proto/model/topic-config.ts';
+import { brokerSettingName } from '../../proto/model/topic-defaults.ts';
 import type { TopicSettingName } from '../../proto/model/topic-settings.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
@@ -35,13 +37,13 @@ export interface TopicSpec {
   /**
    * Number of partitions.
    *
-   * @defaultValue 1
+   * @defaultValue The cluster's `num.partitions`, or else 1.
    */
   readonly partitions?: number;
   /**
    * Replicas per partition.
    *
-   * @defaultValue 3, or the number of machines if that is lower.
+   * @defaultValue The cluster's `default.replication.factor`, or else 3, or the number of machines if that is lower.
    */
   readonly replicationFactor?: number;
   /** Topic settings by name, such as `retention.ms`. Omitted settings use their defaults. */
@@ -122,10 +124,14 @@ export interface PartitionInfo {
 export interface SettingInfo<Name extends string = string> {
   /** Setting name, such as `retention.ms`. */
   readonly name: Name;
-  /** The effective value. */
+  /** The value that was set, or else the default. */
   readonly value: string;
   /** False if the value was set explicitly. */
   readonly isDefault: boolean;
+  /** True if the default was set for the whole cluster, with {@link Admin.alterTopicDefaults}. */
+  readonly isClusterDefault?: boolean | undefined;
+  /** How the effect differs from the value, if it does: `not applied`, or `effective value 10485760`. */
+  readonly caveat?: string | undefined;
   /** A description of the setting. */
   readonly description: string;
 }
@@ -215,7 +221,9 @@ export class TopicAdmin {
         requestId: this.#calls.requestId(),
         name,
         partitions:
-          assignment === undefined ? validateCount(spec.partitions ?? 1, 1, 'partitions') : 0,
+          assignment === undefined && spec.partitions !== undefined
+            ? validateCount(spec.partitions, 1, 'partitions')
+            : 0,
         // 0 lets the controller choose, based on the number of available brokers.
         replicationFactor:
           assignment === undefined && factor !== undefined
@@ -246,6 +254,23 @@ export class TopicAdmin {
       { requestId: this.#calls.requestId(), name, set, reset },
       options,
     );
+  }
+
+  async alterDefaults(defaults: TopicDefaults, options?: RequestOptions): Promise<void> {
+    const given = encodeTopicConfig(validateOptions(defaults, 'defaults'));
+    const set = new Map(Array.from(given, ([name, value]) => [brokerSettingName(name), value]));
+    const reset = Object.keys(defaults)
+      .filter((name) => !given.has(name))
+      .map(brokerSettingName);
+    await this.#calls.change(
+      adminService.alterBroker,
+      { requestId: this.#calls.requestId(), set, reset },
+      options,
+    );
+  }
+
+  async describeDefaults(options?: RequestOptions): Promise<readonly SettingInfo[]> {
+    return (await this.#calls.call(adminService.describeTopicDefaults, {}, options)).settings;
   }
 
   async addPartitions(name: string, partitions: number, options?: RequestOptions): Promise<void> {

@@ -4,7 +4,11 @@
  */
 
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
-import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import {
+  deadLetterHeaderPrefix,
+  deadLetterKey,
+  isDeadLetterHeader,
+} from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
@@ -356,8 +360,9 @@ async function sendFirstThatFits(
   try {
     await producer.send(copy);
   } catch (caught) {
-    const isTooLarge = HighwaterError.from(caught).code === 'RECORD_TOO_LARGE';
-    if (!isTooLarge || shorter.length === 0) throw caught;
+    const { code } = HighwaterError.from(caught);
+    const isRefused = code === 'RECORD_TOO_LARGE' || code === 'INVALID_RECORD';
+    if (!isRefused || shorter.length === 0) throw caught;
     await sendFirstThatFits(producer, shorter);
   }
 }
@@ -403,13 +408,17 @@ function buildDeadLetters(
     stack: stack.slice(0, maxErrorLength),
   };
   const brief = { ...origin, error: text.slice(0, maxBriefErrorLength) };
-  const kept = record.headers.filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix));
-  return [full, brief, {}].map((details) => ({
+  const kept = record.headers.filter((header) => !isDeadLetterHeader(header));
+  const copies = [full, brief, {}].map((details) => ({
     topic,
     key: record.key,
     value: record.value,
     headers: [...kept, ...Object.entries<string>(details).map(prefixHeader)],
   }));
+  if (record.key !== null) return copies;
+  // A compacted topic refuses a copy without a key.
+  const key = deadLetterKey(record.topic, record.partition, record.offset);
+  return [...copies, ...copies.map((copy) => ({ ...copy, key }))];
 }
 
 function prefixHeader([name, value]: readonly [string, string]): [string, string] {

@@ -22,6 +22,8 @@ export interface TopicView {
   /** Indexed by partition number, without gaps. */
   readonly partitions: readonly Partition[];
   readonly config: ReadonlyMap<string, string>;
+  /** The cluster-wide defaults that the topic follows. */
+  readonly defaults?: ReadonlyMap<string, string> | undefined;
 }
 
 /** An immutable snapshot. Each update creates a new view that shares the unchanged parts. */
@@ -95,7 +97,14 @@ function mergeTopic(before: TopicView | undefined, topic: Topic): TopicView {
       partitions[partition.partition] = partition;
   }
   const { topicId, name, internal, config } = topic;
-  return { topicId, name, isInternal: internal, partitions, config };
+  return {
+    topicId,
+    name,
+    isInternal: internal,
+    partitions,
+    config,
+    defaults: topic.defaults?.config,
+  };
 }
 
 function isNewer(candidate: Partition, known: Partition): boolean {

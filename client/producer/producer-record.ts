@@ -5,6 +5,7 @@ import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { deliverAtHeader } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
+import { describeSizeLimit } from '../../proto/records/produce-check.ts';
 import {
   headerPair,
   isHeaderList,
@@ -244,7 +245,7 @@ export function estimateRecordBytes({ key, value, headers }: ProducerRecord): nu
 export function tooLargeError(record: ProducerRecord, maxBytes: number): HighwaterError {
   return new HighwaterError(
     'RECORD_TOO_LARGE',
-    `a record of about ${estimateRecordBytes(record)} bytes does not fit in a batch: topic "${record.topic}" has max.message.bytes=${maxBytes}`,
+    `a record of about ${estimateRecordBytes(record)} bytes for topic "${record.topic}" does not fit in a batch within ${describeSizeLimit(maxBytes)}`,
     { details: { maxBytes } },
   );
 }

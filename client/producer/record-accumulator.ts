@@ -15,8 +15,9 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { SequenceMap } from '../../proto/model/queue.ts';
-import { explicitTopicSetting } from '../../proto/model/topic-settings.ts';
+import { explicitTopicSetting, type TopicSettings } from '../../proto/model/topic-settings.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
+import { missingKeyError } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -49,11 +50,15 @@ type BacklogReason = 'needs-metadata' | 'full';
 
 /** What all records of a batch have in common. */
 type DeliveryTerms = Pick<PendingBatch['plan'], 'acks' | 'guard' | 'deadlineMs'>;
-type NewBatch = DeliveryTerms & Pick<PendingBatch['plan'], 'isExclusive' | 'expectedOffset'>;
+type NewBatch = DeliveryTerms &
+  Pick<PendingBatch['plan'], 'isExclusive' | 'expectedOffset'> & {
+    readonly settings: TopicSettings;
+  };
 
 /** At most about a millisecond of work, for both large and small records. */
 const sliceLimits = { maxBytes: 1024 * 1024, maxItems: 4096 };
-const defaultMaxMessageBytes = 1024 * 1024;
+/** How much older a record may get before a broker checks its timestamp. */
+const transitMarginMs = 60_000;
 /** Sharing a batch may shift a record's deadline by this fraction of the delivery timeout. */
 const deadlineTolerance = 1 / 8;
 
@@ -249,7 +254,11 @@ export class RecordAccumulator {
   }
 
   /** Appends all records of an entry to one exclusive batch, unless they need a lookup. */
-  #appendAtomic(entry: BacklogEntry, first: ProducerRecord, plan: Omit<NewBatch, 'acks'>): void {
+  #appendAtomic(
+    entry: BacklogEntry,
+    first: ProducerRecord,
+    plan: Omit<NewBatch, 'acks' | 'settings'>,
+  ): void {
     const { send } = entry;
     const { records, acks, guard, wallMs } = send;
     try {
@@ -264,7 +273,12 @@ export class RecordAccumulator {
         throw invalidRequest(
           'all records of a batch with expectedOffset must have the same topic and partition',
         );
-      const appended = this.#startBatch(partition, records, { acks, guard, ...plan }, wallMs);
+      const appended = this.#startBatch(
+        partition,
+        records,
+        { acks, guard, ...plan, settings: topic.settings },
+        wallMs,
+      );
       this.#spend(records.length, appended.open.byteLength);
       send.onAppended(appended);
     } catch (caught) {
@@ -282,7 +296,7 @@ export class RecordAccumulator {
     const number = topic.choose(record, terms.acks);
     const open = topic.open[number];
     const { targetBatchBytes, deliveryTimeoutMs } = this.#settings;
-    const isExclusive = isFarInFuture(record, wallMs);
+    const isExclusive = mayBeRefused(record, topic.settings, wallMs);
     const canJoin =
       open !== undefined &&
       !isExclusive &&
@@ -295,7 +309,14 @@ export class RecordAccumulator {
       topic.onBatchClosed(number);
     }
     const { acks, guard, deadlineMs } = terms;
-    const plan = { acks, guard, deadlineMs, isExclusive, expectedOffset: undefined };
+    const plan = {
+      acks,
+      guard,
+      deadlineMs,
+      isExclusive,
+      expectedOffset: undefined,
+      settings: topic.settings,
+    };
     return this.#startBatch(partition, [record], plan, wallMs);
   }
 
@@ -316,7 +337,8 @@ export class RecordAccumulator {
       for (; next < end && open.byteLength < bytesEnd; next++) {
         const record = records[next] as ProducerRecord;
         if (!topic.certainlyBelongsTo(number, record)) break;
-        if (findRecordError(record) !== undefined || isFarInFuture(record, wallMs)) break;
+        if (findRecordError(record) !== undefined || mayBeRefused(record, topic.settings, wallMs))
+          break;
         if (!open.tryAppend(record, wallMs)) break;
       }
     } catch {
@@ -326,17 +348,21 @@ export class RecordAccumulator {
     return next - from;
   }
 
-  /** Starts a batch with all of `records`, or throws RECORD_TOO_LARGE. */
+  /** Starts a batch with all of `records`, or throws RECORD_TOO_LARGE or INVALID_RECORD. */
   #startBatch(
     partition: PartitionProducer,
     records: readonly ProducerRecord[],
-    { acks, guard, deadlineMs, isExclusive, expectedOffset }: NewBatch,
+    { acks, guard, deadlineMs, isExclusive, expectedOffset, settings }: NewBatch,
     wallMs: number,
   ): AppendResult {
     const expectedBytes = Math.max(batchHeaderBytes, partition.expectedBytes);
-    const maxBytes = Number(
-      explicitTopicSetting(partition.topic.config, 'max.message.bytes') ?? defaultMaxMessageBytes,
-    );
+    if (settings.compacts && records.some(isKeyless)) {
+      // The cached policy may be outdated, and no broker sees this record to reveal that.
+      this.#context.metadata.requestUpdate();
+      const { code, reason } = missingKeyError(partition.topic.name);
+      throw new HighwaterError(code, reason);
+    }
+    const maxBytes = settings.maxMessageBytes;
     const open = partition.begin({
       acks,
       guard,
@@ -418,9 +444,20 @@ function canShareBatch(
   );
 }
 
-/** Brokers may reject a whole batch for one future timestamp, so such a record gets its own. */
-function isFarInFuture({ timestamp }: ProducerRecord, wallMs: number): boolean {
-  return timestamp !== undefined && timestamp > wallMs + limits.maxTimestampAheadMs / 2;
+/** Whether a record may break its topic's rules. It then gets its own batch, so that it fails alone. */
+function mayBeRefused(record: ProducerRecord, settings: TopicSettings, wallMs: number): boolean {
+  if (settings.compacts && isKeyless(record)) return true;
+  const { timestamp } = record;
+  if (timestamp === undefined || timestamp === -1 || settings.usesLogAppendTime) return false;
+  const { maxTimestampAheadMs: aheadMs, maxTimestampBehindMs: behindMs } = settings;
+  return (
+    timestamp - wallMs > aheadMs - Math.min(aheadMs, limits.maxTimestampAheadMs) / 2 ||
+    wallMs - timestamp > behindMs - Math.min(behindMs / 2, transitMarginMs)
+  );
+}
+
+function isKeyless({ key }: ProducerRecord): boolean {
+  return key === undefined || key === null;
 }
 
 interface Flush {

@@ -2,7 +2,11 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type NodeId, partitionNumber } from '../../proto/model/ids.ts';
-import { effectiveMinIsr, readTopicSettings } from '../../proto/model/topic-settings.ts';
+import {
+  effectiveMinIsr,
+  readTopicSettings,
+  type TopicSettings,
+} from '../../proto/model/topic-settings.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -32,6 +36,7 @@ export class TopicPartitioner {
   #view: TopicView;
   /** Computed lazily for the current view. */
   #cachedHealthiest: ReadonlySet<number> | undefined;
+  #cachedSettings: TopicSettings | undefined;
 
   constructor(options: TopicPartitionerOptions, view: TopicView) {
     this.#options = options;
@@ -43,9 +48,17 @@ export class TopicPartitioner {
     return this.#view;
   }
 
+  get settings(): TopicSettings {
+    this.#cachedSettings ??= readTopicSettings(this.#view.config, this.#view.defaults);
+    return this.#cachedSettings;
+  }
+
   /** Applies a metadata update, which may change leaders, settings or the partition count. */
   refresh(view: TopicView): void {
-    if (view !== this.#view) this.#cachedHealthiest = undefined;
+    if (view !== this.#view) {
+      this.#cachedHealthiest = undefined;
+      this.#cachedSettings = undefined;
+    }
     this.#view = view;
     this.#sticky.keepIf((number) => this.#healthiest.has(number));
     // Quorum recovery can drop partitions. One that is added again must start with fresh state.
@@ -132,7 +145,7 @@ export class TopicPartitioner {
   }
 
   get #healthiest(): ReadonlySet<number> {
-    this.#cachedHealthiest ??= healthiestPartitions(this.#view);
+    this.#cachedHealthiest ??= healthiestPartitions(this.#view, this.settings);
     return this.#cachedHealthiest;
   }
 
@@ -214,8 +227,10 @@ export class ProducerTopics {
  * The best partitions for records without a key: those with at least min ISR, otherwise those with
  * a leader, otherwise all. On an unavailable partition a record would wait until it times out.
  */
-function healthiestPartitions({ partitions, config }: TopicView): ReadonlySet<number> {
-  const settings = readTopicSettings(config);
+function healthiestPartitions(
+  { partitions }: TopicView,
+  settings: TopicSettings,
+): ReadonlySet<number> {
   const withLeader = partitions.filter(({ leader }) => leader !== undefined);
   const withMinIsr = withLeader.filter(
     ({ isr, replicas }) => isr.length >= effectiveMinIsr(settings, replicas.length),

@@ -3,7 +3,11 @@
  * with the position after it, so an interrupted redrive can be repeated without creating duplicates.
  */
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
-import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import {
+  deadLetterHeaderPrefix,
+  deadLetterKey,
+  isDeadLetterHeader,
+} from '../../proto/model/delivery.ts';
 import type { PartitionNumber, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { QueueSettings } from '../../proto/model/queue-settings.ts';
@@ -196,13 +200,14 @@ class Redrive {
     const fact = (name: string) => letter.header(deadLetterHeaderPrefix + name)?.toString() ?? '';
     const origin = this.#origins.get(`${fact('topic')}/${fact('partition')}`);
     if (origin === undefined || fact('group') !== this.#task.queue.name) return undefined;
-    // This letter only points to a job that was too large to copy.
+    // This letter only points to a job that was not copied.
     if (fact('omitted') !== '') return undefined;
-    const headers = letter.headers.filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix));
+    const headers = letter.headers.filter((header) => !isDeadLetterHeader(header));
+    const addedKey = deadLetterKey(origin.topic, origin.partition, Number(fact('offset')));
     return {
       topic: origin.topic,
       partition: origin.partition,
-      key: letter.key,
+      key: letter.key?.toString() === addedKey ? null : letter.key,
       value: letter.value,
       headers,
     };

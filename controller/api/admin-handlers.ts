@@ -8,6 +8,7 @@ import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import type { LinkEndpoint, PeerIdentity } from '../../proto/runtime/link.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { decideAcls, decideQuota, decideUser } from '../state/core/access.ts';
+import { decideAlterBroker } from '../state/core/brokers/dynamic-settings.ts';
 import { decideIntent } from '../state/core/brokers/intents.ts';
 import { decideFeatureLevel, type NodeFeatureLevel } from '../state/core/cluster.ts';
 import type { ElectionTracker } from '../state/core/elections/election-tracker.ts';
@@ -15,7 +16,6 @@ import { decideElectLeader } from '../state/core/elections/operator-election.ts'
 import { decideAlterGroup } from '../state/core/group-settings.ts';
 import { decideAlterQueue, decideCreateQueue, decideDeleteQueue } from '../state/core/queues.ts';
 import { decideReassignment } from '../state/core/reassignment.ts';
-import { decideAlterBroker } from '../state/core/settings.ts';
 import {
   decideAddPartitions,
   decideAlterTopic,
@@ -111,7 +111,11 @@ function clusterHandlers({
   const { avoided } = elections;
   return [
     adminHandler(adminService.alterGroup, decideAlterGroup, emptyResponse),
-    adminHandler(adminService.alterBroker, decideAlterBroker, emptyResponse),
+    adminHandler(
+      adminService.alterBroker,
+      (image, request) => decideAlterBroker(image, request, avoided),
+      emptyResponse,
+    ),
     adminHandler(
       adminService.drainBroker,
       (image, request) =>

@@ -43,6 +43,7 @@ import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
 import type { RepairMonitor } from '../state/repair-monitor.ts';
 import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
 import type { ConnectedNodes } from './connections.ts';
+import { QuorumProgressTracker } from './quorum-progress.ts';
 import type { VoterChanges } from './voter-changes.ts';
 
 export interface ControlServiceOptions {
@@ -65,10 +66,14 @@ export interface ControlServiceOptions {
 export function createControlService(options: ControlServiceOptions): LinkService {
   const adminRequests = new AdminRequests(options.queue, options.admin, options.voters.calls);
   const throttle = new EventQueryThrottle(options.clock);
+  const tracker = new QuorumProgressTracker(options.clock);
   return {
     calls: new Map([
       brokerMethod(controlMethods.register, (request) => register(options, request)),
-      brokerMethod(controlMethods.heartbeat, (request) => heartbeat(options, request)),
+      brokerMethod(controlMethods.heartbeat, (request) => {
+        tracker.onHeartbeat(request);
+        return heartbeat(options, request);
+      }),
       brokerMethod(controlMethods.alterPartitions, (request) => alterPartitions(options, request)),
       brokerMethod(controlMethods.electionReports, (request) =>
         acceptElectionReports(options, request),
@@ -89,7 +94,7 @@ export function createControlService(options: ControlServiceOptions): LinkServic
         readEvents(options, request, (count) => throttle.admit(count, timeoutMs)),
       ),
       serveMethod(controlMethods.readCommitted, ({ withVoters }) =>
-        readCommitted(options, withVoters),
+        readCommitted(options, tracker, withVoters),
       ),
       serveMethod(controlMethods.readCallers, () =>
         Promise.resolve({ nodeIds: options.connectedNodes.nodeIds }),
@@ -117,6 +122,7 @@ function brokerMethod<Request extends { readonly nodeId: NodeId }, Response>(
 /** Returns the latest committed revision by a linearizable read (rule B4.14). */
 async function readCommitted(
   { quorum, stateMachine, repairs, electionMs }: ControlServiceOptions,
+  tracker: QuorumProgressTracker,
   withVoters: boolean,
 ) {
   await quorum.readIndex();
@@ -127,7 +133,13 @@ async function readCommitted(
   const responsive = status.voters
     .map(({ nodeId }) => nodeId)
     .filter((node) => !unresponsive.includes(node));
-  return { revision, responsive, unresponsive, repairs: repairs.describe() };
+  return {
+    revision,
+    responsive,
+    unresponsive,
+    repairs: repairs.describe(),
+    progress: tracker.describe(status, stateMachine.image),
+  };
 }
 
 async function register({ queue, monitor }: ControlServiceOptions, request: RegisterBrokerRequest) {

@@ -234,6 +234,8 @@ export interface SettingView {
   readonly name: string;
   readonly value: string;
   readonly isDefault: boolean;
+  readonly isClusterDefault?: boolean | undefined;
+  readonly caveat?: string | undefined;
   readonly description: string;
 }
 

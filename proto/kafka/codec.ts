@@ -59,6 +59,10 @@ const scalarCodecs: Record<ScalarKind, Codec> = {
   },
   int8: { read: (reader) => reader.int8(), write: (writer, value: number) => writer.int8(value) },
   int16: int16Codec,
+  uint16: {
+    read: (reader) => reader.int16() & 0xffff,
+    write: (writer, value: number) => writer.int16((value << 16) >> 16),
+  },
   int32: int32Codec,
   int64: {
     read(reader) {
@@ -179,6 +183,7 @@ function compileField({ type, nullableFrom }: FieldSpec, format: Format): Codec 
     case 'bool':
     case 'int8':
     case 'int16':
+    case 'uint16':
     case 'int32':
     case 'int64':
     case 'float64':

@@ -10,7 +10,15 @@
  * encode may omit any field, and fields that its version lacks are left out.
  */
 
-export type ScalarKind = 'bool' | 'int8' | 'int16' | 'int32' | 'int64' | 'float64' | 'uuid';
+export type ScalarKind =
+  | 'bool'
+  | 'int8'
+  | 'int16'
+  | 'uint16'
+  | 'int32'
+  | 'int64'
+  | 'float64'
+  | 'uuid';
 
 export type FieldType =
   | { readonly kind: ScalarKind }
@@ -101,6 +109,7 @@ export const zeroUuid = '00000000-0000-0000-0000-000000000000';
 export const bool = field<boolean>({ kind: 'bool' }, false);
 export const int8 = field<number>({ kind: 'int8' }, 0);
 export const int16 = field<number>({ kind: 'int16' }, 0);
+export const uint16 = field<number>({ kind: 'uint16' }, 0);
 export const int32 = field<number>({ kind: 'int32' }, 0);
 /** Decoding clamps to the safe integers, because clients send 2^63 - 1 to mean "unlimited". */
 export const int64 = field<number>({ kind: 'int64' }, 0);

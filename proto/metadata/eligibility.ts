@@ -49,7 +49,7 @@ export function isColocated(
 }
 
 /** The size of the old or the new replica set, whichever is smaller. */
-function stableReplicaCount({ replicas, adding, removing }: Assignment): number {
+export function stableReplicaCount({ replicas, adding, removing }: Assignment): number {
   return replicas.length - Math.max(adding.length, removing.length);
 }
 

@@ -24,7 +24,8 @@ import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
 import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
-import type { TopicSettings } from '../model/topic-settings.ts';
+import { noDefaults } from '../model/topic-defaults.ts';
+import { readTopicSettings, type TopicSettings } from '../model/topic-settings.ts';
 import type { User } from '../model/users.ts';
 import { countMachines } from './machines.ts';
 import { PersistentMap } from './persistent-map.ts';
@@ -40,6 +41,8 @@ export interface MetadataImage {
   readonly brokers: PersistentMap<NodeId, BrokerImage>;
   /** Dynamic broker settings, by node ID or `allBrokers`. */
   readonly brokerConfigs: PersistentMap<number, ReadonlyMap<string, string>>;
+  /** The settings of `allBrokers` that topics inherit, under the names that topics use. */
+  readonly topicDefaults: ReadonlyMap<string, string>;
   readonly topics: PersistentMap<TopicId, TopicImage>;
   /** Topic IDs by normalized name. The ID, not the name, identifies a topic (rule B2.12). */
   readonly topicIds: PersistentMap<string, TopicId>;
@@ -134,6 +137,7 @@ export const emptyImage: MetadataImage = Object.freeze({
   voters: [],
   brokers: PersistentMap.empty<NodeId, BrokerImage>(),
   brokerConfigs: PersistentMap.empty<number, ReadonlyMap<string, string>>(),
+  topicDefaults: noDefaults,
   topics: PersistentMap.empty<TopicId, TopicImage>(),
   topicIds: PersistentMap.empty<string, TopicId>(),
   hosting: PersistentMap.empty<NodeId, Hosting>(),
@@ -164,8 +168,44 @@ export function brokerSetting(
 
 export const defaultReplicationFactor = 3;
 
+/** The value of a dynamic setting that is set for all brokers. */
+export function clusterSetting({ brokerConfigs }: MetadataImage, name: string): string | undefined {
+  return brokerConfigs.get(allBrokers)?.get(name);
+}
+
+/** The cluster-wide defaults that a topic follows. A coordinator's state must not depend on them. */
+export function defaultsFor(
+  { topicDefaults }: Pick<MetadataImage, 'topicDefaults'>,
+  { isInternal }: Pick<TopicImage, 'isInternal'>,
+): ReadonlyMap<string, string> {
+  return isInternal ? noDefaults : topicDefaults;
+}
+
+/** Returns the topics that follow the cluster-wide defaults, with their settings under new ones. */
+export function topicsUnderDefaults(
+  { topics }: Pick<MetadataImage, 'topics'>,
+  defaults: ReadonlyMap<string, string>,
+): { readonly before: TopicImage; readonly after: TopicImage }[] {
+  // Many topics have equal configs, and parsing each of 100,000 would stall the node.
+  const parsed = new Map<string, TopicSettings>();
+  const followers = topics.values().filter(({ isInternal }) => !isInternal);
+  return followers.map((before) => {
+    const key = before.config.size === 0 ? '' : JSON.stringify([...before.config]);
+    const settings = parsed.get(key) ?? readTopicSettings(before.config, defaults);
+    parsed.set(key, settings);
+    return { before, after: { ...before, settings } };
+  });
+}
+
+/** The partition count of a topic that is created without one. */
+export function defaultPartitionCount(image: MetadataImage): number {
+  return Number(clusterSetting(image, 'num.partitions') ?? 1);
+}
+
 /** The replication factor of a topic that is created without one. Small clusters get fewer. */
-export function defaultReplicaCount(image: MetadataImage): number {
+export function defaultReplicaCount(image: MetadataImage, isInternal = false): number {
+  const configured = clusterSetting(image, 'default.replication.factor');
+  if (configured !== undefined && !isInternal) return Number(configured);
   return Math.max(1, Math.min(defaultReplicationFactor, remainingMachineCount(image)));
 }
 

@@ -16,6 +16,7 @@ import type {
   TopicCreated,
 } from '../generated/highwater/metadata/v1/records.ts';
 import { aclKey, parseAcl, type UncheckedAcl, validatePrincipal } from '../model/acls.ts';
+import { allBrokers } from '../model/broker-settings.ts';
 import { copyUnpooled } from '../model/buffer-retention.ts';
 import { featureLevels } from '../model/feature-levels.ts';
 import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
@@ -25,6 +26,8 @@ import { validateListeners } from '../model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts';
 import { readQueueSettings } from '../model/queue-settings.ts';
 import { hasLimits, type Quota } from '../model/quotas.ts';
+import { isSameConfig } from '../model/setting.ts';
+import { inheritedDefaults } from '../model/topic-defaults.ts';
 import { readTopicSettings } from '../model/topic-settings.ts';
 import { type User, validateUser } from '../model/users.ts';
 import {
@@ -36,7 +39,14 @@ import {
   putTopic,
   sealDraft,
 } from './draft.ts';
-import { type BrokerImage, emptyImage, type MetadataImage, type TopicImage } from './image.ts';
+import {
+  type BrokerImage,
+  defaultsFor,
+  emptyImage,
+  type MetadataImage,
+  type TopicImage,
+  topicsUnderDefaults,
+} from './image.ts';
 import { validatePartitionState, validateTransition } from './partition-validation.ts';
 import { PersistentMap } from './persistent-map.ts';
 import { type RecordKind, type RecordValue, recordVersion } from './records.ts';
@@ -284,6 +294,10 @@ function setBrokerConfig(
   { broker, config }: RecordValue<'brokerConfigChanged'>,
 ): undefined {
   draft.brokerConfigs = draft.brokerConfigs.set(broker, config, draft.owner);
+  const defaults = inheritedDefaults(config);
+  if (broker !== allBrokers || isSameConfig(defaults, draft.topicDefaults)) return undefined;
+  draft.topicDefaults = defaults;
+  for (const { after } of topicsUnderDefaults(draft, defaults)) putTopic(draft, after);
   return undefined;
 }
 
@@ -309,7 +323,11 @@ function updateTopic(draft: ImageDraft, body: TopicUpdate): string | undefined {
       return undefined;
     case 'topicConfigChanged': {
       const { config } = body.value;
-      putTopic(draft, { ...topic, config, settings: readTopicSettings(config) });
+      putTopic(draft, {
+        ...topic,
+        config,
+        settings: readTopicSettings(config, defaultsFor(draft, topic)),
+      });
       return undefined;
     }
     case 'partitionsAdded':
@@ -334,7 +352,7 @@ function createTopic(draft: ImageDraft, value: TopicCreated): string | undefined
     name,
     isInternal,
     config,
-    settings: readTopicSettings(config),
+    settings: readTopicSettings(config, defaultsFor(draft, value)),
     partitions: PersistentMap.empty(),
   };
   putTopic(draft, topic);

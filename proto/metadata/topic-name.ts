@@ -51,8 +51,10 @@ export function isReservedTopicName(name: string): boolean {
 
 /** The internal topic that stores consumer group state. */
 export const groupsTopic = '__groups';
+export const groupShardCount = 16;
 /** The internal topic that stores the state of transactions. */
 export const transactionsTopic = '__transactions';
+export const transactionShardCount = 16;
 /** The internal topic that stores the holders and waiters of locks. */
 export const locksTopic = '__locks';
 /** The internal topic that stores the delivery state of queues. */

@@ -1,8 +1,9 @@
 /**
- * Broker settings that are stored in the metadata and take effect without a restart. They are the
- * ones that Kafka's reassignment tools set. All other settings of a node are in `node-settings.ts`.
+ * Broker settings that are stored in the metadata and take effect without a restart. All other
+ * settings of a node are in `node-settings.ts`.
  */
 import { maxInt64, type SettingDefinition } from './setting.ts';
+import { brokerSettingName, topicDefaultSettings } from './topic-defaults.ts';
 
 export const leaderRateSetting = 'leader.replication.throttled.rate';
 export const followerRateSetting = 'follower.replication.throttled.rate';
@@ -15,6 +16,7 @@ function rate(name: string, description: string): SettingDefinition {
   return { name, type, default: maxInt64, description };
 }
 
+/** The settings that can differ between brokers. Kafka's reassignment tools set them. */
 export const brokerSettings: readonly SettingDefinition[] = [
   rate(
     leaderRateSetting,
@@ -25,4 +27,29 @@ export const brokerSettings: readonly SettingDefinition[] = [
     'replica.alter.log.dirs.io.max.bytes.per.second',
     'Limits copying between log directories. A broker has only one, so any limit is met.',
   ),
+];
+
+export const deadLetterPrefixSetting = 'errors.deadletterqueue.topic.name.prefix';
+
+export const deadLetterSettings: readonly SettingDefinition[] = [
+  {
+    name: deadLetterPrefixSetting,
+    type: { kind: 'text', pattern: /^[\w.-]{0,249}$/, expected: 'the start of a topic name' },
+    default: '',
+    description: 'A queue can be given only a dead-letter topic whose name starts with this.',
+  },
+  {
+    name: 'errors.deadletterqueue.auto.create.topics.enable',
+    type: { kind: 'boolean' },
+    default: 'false',
+    description: 'Not applied: a queue can be given only a dead-letter topic that exists.',
+    isIgnored: true,
+  },
+];
+
+/** Every setting that can be set for all brokers at once. */
+export const clusterSettings: readonly SettingDefinition[] = [
+  ...brokerSettings,
+  ...deadLetterSettings,
+  ...topicDefaultSettings.map((setting) => ({ ...setting, name: brokerSettingName(setting.name) })),
 ];

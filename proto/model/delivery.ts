@@ -7,6 +7,17 @@ export const deliverAtHeader = 'highwater.deliver-at';
 
 /** Begins the names of the headers that say where a dead letter came from, and why. */
 export const deadLetterHeaderPrefix = 'highwater.dead-letter.';
+/** Like `deadLetterHeaderPrefix`, for the headers that Kafka's share groups write. */
+export const kafkaDeadLetterHeaderPrefix = '__dlq.errors.';
+
+export function isDeadLetterHeader({ key }: { readonly key: string }): boolean {
+  return key.startsWith(deadLetterHeaderPrefix) || key.startsWith(kafkaDeadLetterHeaderPrefix);
+}
+
+/** The key of a dead letter that has none of its own and needs one. No other record has the same. */
+export function deadLetterKey(topic: string, partition: number, offset: number | bigint): string {
+  return `${topic}/${partition}@${offset}`;
+}
 
 /**
  * What becomes of an acquired record.

@@ -1,45 +1,66 @@
 /**
- * Kafka topic settings that do not change how Highwater works. Tools that copy or declare a whole
- * configuration send them anyway. Each accepts only values that ask for nothing new, so that a
- * request for different behaviour is refused instead of ignored.
+ * Kafka topic settings that do not change how Highwater works. They accept Kafka's ranges, and are
+ * stored and returned, so that tools that declare a whole configuration see no drift. Where ignoring
+ * one would break a promise, `findSettingConflict` refuses it.
  */
-import { limits } from './limits.ts';
-import { maxInt64, type SettingTable } from './setting.ts';
+import { maxInt32, maxInt64, type SettingTable, type SettingType } from './setting.ts';
 
-function fixed<Value extends string>(value: Value, description: string) {
-  return { type: { kind: 'fixed', value }, default: value, description } as const;
+function ignored<const Type extends SettingType>(type: Type, value: string, description: string) {
+  return { type, default: value, description, isIgnored: true } as const;
+}
+
+function integer(min: number, max = Number.MAX_SAFE_INTEGER) {
+  return { kind: 'integer', min, max } as const;
 }
 
 function flushInterval(min: number) {
   return {
-    type: { kind: 'integer', min, max: Number.MAX_SAFE_INTEGER },
+    type: integer(min),
     default: maxInt64,
     description: 'Any interval is met by flush=ack, which flushes every write. Needs flush=ack.',
   } as const;
 }
 
+const boolean = { kind: 'boolean' } as const;
 const neverRecompressed = 'Brokers never recompress batches. Set the compression in the producer.';
 const automaticIndexes = 'Indexes are sized automatically.';
+const uploadInterval = 'Uploads follow remote.upload.interval.ms.';
 
 export const kafkaDefinitions = {
-  'compression.type': fixed('producer', neverRecompressed),
-  'compression.gzip.level': fixed('-1', neverRecompressed),
-  'compression.lz4.level': fixed('9', neverRecompressed),
-  'compression.zstd.level': fixed('3', neverRecompressed),
-  'file.delete.delay.ms': fixed('60000', 'Expired segments are deleted without a delay.'),
+  'compression.type': ignored(
+    { kind: 'choice', values: ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'] },
+    'producer',
+    neverRecompressed,
+  ),
+  'compression.gzip.level': ignored(integer(-1, 9), '-1', neverRecompressed),
+  'compression.lz4.level': ignored(integer(1, 17), '9', neverRecompressed),
+  'compression.zstd.level': ignored(integer(-131_072, 22), '3', neverRecompressed),
+  'file.delete.delay.ms': ignored(
+    integer(0),
+    '60000',
+    'Expired segments are deleted without a delay.',
+  ),
   'flush.messages': flushInterval(1),
   'flush.ms': flushInterval(0),
-  'index.interval.bytes': fixed('4096', automaticIndexes),
-  'segment.index.bytes': fixed('10485760', automaticIndexes),
-  'message.timestamp.after.max.ms': fixed(
-    `${limits.maxTimestampAheadMs}`,
-    'Timestamps may be at most this far ahead of the broker.',
+  'index.interval.bytes': ignored(integer(0, maxInt32), '4096', automaticIndexes),
+  'segment.index.bytes': ignored(integer(4, maxInt32), '10485760', automaticIndexes),
+  'max.decompressed.message.bytes': ignored(
+    integer(1, 2_147_483_639),
+    '2147483639',
+    'Decompression has a fixed limit for each batch.',
   ),
-  'message.timestamp.before.max.ms': fixed(maxInt64, 'Timestamps may be of any age.'),
-  preallocate: fixed('false', 'Segments grow as they are written.'),
-  'segment.jitter.ms': fixed('0', 'Segments roll without jitter.'),
-  'unclean.leader.election.enable': fixed(
+  preallocate: ignored(boolean, 'false', 'Segments grow as they are written.'),
+  'remote.copy.lag.bytes': ignored(integer(-1), '-1', uploadInterval),
+  'remote.copy.lag.ms': ignored(integer(-1), '0', uploadInterval),
+  'remote.log.copy.disable': ignored(
+    boolean,
     'false',
-    'Use unclean.recovery=longest to allow elections that may lose data.',
+    'Uploads cannot be paused, so true is refused with remote.storage.enable=true.',
   ),
+  'remote.log.delete.on.disable': ignored(
+    boolean,
+    'false',
+    'A tiered topic cannot be changed back.',
+  ),
+  'segment.jitter.ms': ignored(integer(0), '0', 'Segments roll without jitter.'),
 } as const satisfies SettingTable;

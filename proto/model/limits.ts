@@ -287,6 +287,6 @@ export const limits = {
   maxProducerInFlight: 5,
   /** Batches remembered per producer and partition to detect duplicates (rule B6.2). */
   producerBatchesRemembered: 5,
-  /** How far ahead of the wall clock a record's timestamp may be. */
+  /** How far ahead of the wall clock a record's timestamp may be, unless its topic says otherwise. */
   maxTimestampAheadMs: 3_600_000,
 } as const;

@@ -6,6 +6,7 @@ import {
   findSetting,
   listItems,
   listSettings,
+  normalizeSetting,
   type SettingError,
   type SettingTable,
   validateSetting,
@@ -96,6 +97,12 @@ const definitions = {
     description:
       'The topic that gets a copy of each dead record. It must exist, and you must be allowed to write to it.',
   },
+  'errors.deadletterqueue.copy.record.enable': {
+    type: { kind: 'boolean' },
+    default: 'true',
+    description:
+      'Whether a dead letter has the key, value and headers of its record. If not, it only says where the record is, and cannot be redriven.',
+  },
 } as const satisfies SettingTable;
 
 export type QueueSettingName = keyof typeof definitions;
@@ -119,12 +126,16 @@ export interface QueueSettings {
   readonly order: 'none' | 'key';
   /** The dead-letter topic. Without one, dead records are only counted. */
   readonly deadLetter: string | undefined;
+  /** If false, a dead letter only points to its record. */
+  readonly copiesDeadRecords: boolean;
 }
 
 /** Validates one setting in isolation from the others. Returns undefined if it is valid. */
 export function validateQueueSetting(name: string, value: string): SettingError | undefined {
   const setting = findSetting(queueSettings, name, value);
-  return 'expected' in setting ? setting : validateSetting(setting, value);
+  return 'expected' in setting
+    ? setting
+    : validateSetting(setting, normalizeSetting(setting, value));
 }
 
 /** Parses a queue's config. Unknown names are ignored and invalid values get the default. */
@@ -132,7 +143,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
   const text = (name: QueueSettingName): string => {
     const value = config.get(name);
     const isValid = value !== undefined && validateQueueSetting(name, value) === undefined;
-    return isValid ? value : definitions[name].default;
+    return isValid ? normalizeSetting(definitions[name], value) : definitions[name].default;
   };
   const number = (name: QueueSettingName): number => Number(text(name));
   const minMs = number('queue.backoff.min.ms');
@@ -152,6 +163,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
     delays: text('queue.delays') === 'true',
     order: text('queue.order') === 'key' ? 'key' : 'none',
     deadLetter: text('errors.deadletterqueue.topic.name') || undefined,
+    copiesDeadRecords: text('errors.deadletterqueue.copy.record.enable') === 'true',
   };
 }
 

@@ -12,6 +12,8 @@ export type SettingType =
     }
   | { readonly kind: 'choice'; readonly values: readonly string[] }
   | { readonly kind: 'boolean' }
+  /** A number from 0 to 1. */
+  | { readonly kind: 'ratio' }
   /** Only one value is supported. The setting's description says why. */
   | { readonly kind: 'fixed'; readonly value: string }
   /** `pattern` must match the whole value; `expected` describes it in error messages. */
@@ -33,6 +35,8 @@ export interface SettingDefinition {
   readonly description: string;
   /** The value is a comma-separated list. */
   readonly isList?: boolean;
+  /** The setting is stored and returned for Kafka's tools, but has no effect. */
+  readonly isIgnored?: boolean;
 }
 
 /** Definitions by name. Declare a table `as const`, so that types can be derived from it. */
@@ -45,7 +49,7 @@ export function listSettings<Table extends SettingTable>(
 }
 
 /** The result of `parseSetting` for a setting of the given type. */
-export type ParsedSetting<Type extends SettingType> = Type extends { kind: 'integer' }
+export type ParsedSetting<Type extends SettingType> = Type extends { kind: 'integer' | 'ratio' }
   ? number
   : Type extends { kind: 'boolean' }
     ? boolean
@@ -59,13 +63,59 @@ export type ParsedSetting<Type extends SettingType> = Type extends { kind: 'inte
 
 /** Parses a valid value. Integers are capped at 2^53 - 1, which is as good as unlimited. */
 export function parseSetting(type: SettingType, text: string): string | number | boolean {
-  if (type.kind === 'integer') return Math.min(Number(text), Number.MAX_SAFE_INTEGER);
+  if (type.kind === 'integer')
+    return Math.max(Number.MIN_SAFE_INTEGER, Math.min(Number(text), Number.MAX_SAFE_INTEGER));
+  if (type.kind === 'ratio') return Number(text);
   if (type.kind === 'boolean') return text === 'true';
   return type.kind === 'text' && type.numberOr?.includes(text) === false ? Number(text) : text;
 }
 
 /** Kafka's way to say "unlimited". Settings without an upper limit accept values up to this. */
 export const maxInt64 = '9223372036854775807';
+export const maxInt32 = 2_147_483_647;
+
+/** No valid value is longer, and splitting a huge list would stall the controller. */
+const maxValueLength = 256 * 1024;
+/** Java's syntax for a double, which allows a type suffix. */
+const decimalNumber = /^[+-]?(\d{1,40}(\.\d{0,40})?|\.\d{1,40})(e[+-]?\d{1,3})?[df]?$/i;
+
+/**
+ * Rewrites the other spellings that Kafka accepts, such as `False`, `+5`, `.50` and `compact, delete`,
+ * in the form that is validated and stored. An invalid value stays invalid.
+ */
+export function normalizeSetting(
+  { type, isList }: Pick<SettingDefinition, 'type' | 'isList'>,
+  value: string,
+): string {
+  if (value.length > maxValueLength) return value;
+  if (isList === true) return [...new Set(listItems(value))].join(',');
+  if (type.kind === 'text') return value;
+  const text = value.trim();
+  if (type.kind === 'boolean' && /^(true|false)$/i.test(text)) return text.toLowerCase();
+  if (type.kind === 'integer' && /^[+-]?\d{1,40}$/.test(text)) return String(BigInt(text));
+  if (type.kind === 'ratio' && decimalNumber.test(text)) return String(Number.parseFloat(text));
+  return text;
+}
+
+/** Normalizes the values of the known settings, and keeps the others as they are. */
+export function normalizeSettings(
+  definitions: readonly SettingDefinition[],
+  config: ReadonlyMap<string, string>,
+): Map<string, string> {
+  return new Map(
+    Array.from(config, ([name, value]) => {
+      const setting = definitions.find((known) => known.name === name);
+      return [name, setting === undefined ? value : normalizeSetting(setting, value)];
+    }),
+  );
+}
+
+export function isSameConfig(
+  a: ReadonlyMap<string, string>,
+  b: ReadonlyMap<string, string>,
+): boolean {
+  return a.size === b.size && [...a].every(([name, value]) => b.get(name) === value);
+}
 
 export function listItems(value = ''): string[] {
   return value
@@ -95,6 +145,10 @@ export interface SettingDescription {
   readonly name: string;
   readonly value: string;
   readonly isDefault: boolean;
+  /** The default is one that was set for the whole cluster. */
+  readonly isClusterDefault?: boolean | undefined;
+  /** How the effect differs from the value, such as "not applied". */
+  readonly caveat?: string | undefined;
   readonly description: string;
 }
 
@@ -111,7 +165,9 @@ export function describeSettingType(type: SettingType): string {
     case 'integer':
       return `an integer from ${type.min} to ${type.max}${type.unit === undefined ? '' : ` (${type.unit})`}`;
     case 'choice':
-      return `one of ${type.values.join(', ')}`;
+      return `one of ${type.values.map((value) => value || 'or empty').join(', ')}`;
+    case 'ratio':
+      return 'a number from 0 to 1';
     case 'boolean':
       return 'true or false';
     case 'fixed':
@@ -154,8 +210,11 @@ export function isValidSetting(type: SettingType, value: string): boolean {
     case 'integer': {
       if (!/^-?\d{1,19}$/.test(value)) return false;
       const max = type.max === Number.MAX_SAFE_INTEGER ? BigInt(maxInt64) : type.max;
-      return BigInt(value) >= type.min && BigInt(value) <= max;
+      const min = type.min === Number.MIN_SAFE_INTEGER ? -BigInt(maxInt64) - 1n : type.min;
+      return BigInt(value) >= min && BigInt(value) <= max;
     }
+    case 'ratio':
+      return decimalNumber.test(value) && Number(value) >= 0 && Number(value) <= 1;
     case 'choice':
       return type.values.includes(value);
     case 'boolean':

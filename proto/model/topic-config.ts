@@ -1,5 +1,6 @@
 /** Topic settings as typed objects, and their conversion to and from the strings that brokers store. */
-import { parseSetting } from './setting.ts';
+import { maxInt64, parseSetting } from './setting.ts';
+import type { InheritableSettingName } from './topic-defaults.ts';
 import {
   acceptedTopicSettings,
   type TopicSettingName,
@@ -24,7 +25,18 @@ export type TopicConfig = {
   readonly [Name in TopicSettingName]?: SettingInput<TopicSettingValue<Name>> | undefined;
 };
 
-/** The parsed settings that were set for a topic. Numbers are capped at 2^53 - 1. */
+/** Cluster-wide defaults for topics. `undefined` stands for the built-in default. */
+export type TopicDefaults = Pick<TopicConfig, InheritableSettingName> & {
+  /** Partitions of a topic that is created without a count. */
+  readonly 'num.partitions'?: number | undefined;
+  /** Replicas of a topic that is created without a replication factor. */
+  readonly 'default.replication.factor'?: number | undefined;
+};
+
+/**
+ * The parsed settings that were set for a topic. Numbers are capped at `Number.MAX_SAFE_INTEGER`, which
+ * is written back as Kafka's "unlimited", 2^63 - 1.
+ */
 export type ExplicitTopicConfig = { readonly [Name in TopicSettingName]?: TopicSettingValue<Name> };
 
 /** The parsed settings of a topic, with the defaults of those that change how it works. */
@@ -35,7 +47,12 @@ export type EffectiveTopicConfig = ExplicitTopicConfig & {
 /** Converts settings to strings, and leaves out those that are undefined. */
 export function encodeTopicConfig(config: TopicConfig): Map<string, string> {
   const given = Object.entries(config).filter(([, value]) => value !== undefined);
-  return new Map(given.map(([name, value]) => [name, String(value)]));
+  return new Map(
+    given.map(([name, value]) => [
+      name,
+      value === Number.MAX_SAFE_INTEGER ? maxInt64 : String(value),
+    ]),
+  );
 }
 
 /** Parses the settings that a broker has sent. One that this build does not know stays a string. */

@@ -11,7 +11,9 @@ import {
   isValidSetting,
   listItems,
   listSettings,
+  maxInt32,
   maxInt64,
+  normalizeSetting,
   type ParsedSetting,
   parseSetting,
   type SettingError,
@@ -21,6 +23,8 @@ import {
 
 const dayMs = 86_400_000;
 const MiB = 1024 * 1024;
+/** Each segment costs several files and flushes, so no log rolls by time more often than this. */
+const minSegmentMs = 100;
 const unlimited = Number.MAX_SAFE_INTEGER;
 
 function duration(min: number, value: number | string, description: string) {
@@ -51,22 +55,36 @@ const appliedDefinitions = {
     'Records older than this may be deleted. -1 means no time limit.',
   ),
   'retention.bytes': {
-    type: { kind: 'integer', min: -1, max: unlimited, unit: 'bytes' },
+    type: { kind: 'integer', min: -unlimited, max: unlimited, unit: 'bytes' },
     default: '-1',
     description:
-      'Partition size above which the oldest records may be deleted. -1 means no size limit.',
+      'Partition size above which the oldest records may be deleted. A negative value means no size limit.',
   },
   'segment.bytes': {
-    type: { kind: 'integer', min: 4096, max: 2_147_483_647, unit: 'bytes' },
+    type: { kind: 'integer', min: 4096, max: maxInt32, unit: 'bytes' },
     default: String(128 * MiB),
     description: 'Size at which the log rolls to a new segment.',
   },
-  'segment.ms': duration(1000, 7 * dayMs, 'Age at which the log rolls to a new segment.'),
+  'segment.ms': duration(
+    1,
+    7 * dayMs,
+    `Age at which the log rolls to a new segment. A log waits at least ${minSegmentMs} ms, and 10 ms for each segment that it has.`,
+  ),
   'max.message.bytes': {
-    type: { kind: 'integer', min: 1024, max: limits.maxBatchBytes, unit: 'bytes' },
-    default: String(MiB),
-    description: 'Maximum size of a record batch, after compression.',
+    type: { kind: 'integer', min: 0, max: maxInt32, unit: 'bytes' },
+    default: '1048588',
+    description: `Maximum size of a record batch, after compression. A batch above ${limits.maxBatchBytes} bytes is refused even if this is higher.`,
   },
+  'message.timestamp.after.max.ms': duration(
+    0,
+    limits.maxTimestampAheadMs,
+    "How far a record's CreateTime may be ahead of the broker's clock. Retention by time waits for such a record.",
+  ),
+  'message.timestamp.before.max.ms': duration(
+    0,
+    maxInt64,
+    "How far a record's CreateTime may be behind the broker's clock.",
+  ),
   'message.timestamp.type': {
     type: { kind: 'choice', values: ['CreateTime', 'LogAppendTime'] },
     default: 'CreateTime',
@@ -129,12 +147,17 @@ const appliedDefinitions = {
     description:
       'What to do when only suspect replicas (which may have lost data) are left: wait for another replica (wait), or elect the longest log and report the possible loss (longest).',
   },
+  'unclean.leader.election.enable': {
+    type: { kind: 'boolean' },
+    default: 'false',
+    description: "Kafka's name for unclean.recovery: true means longest, and false means wait.",
+  },
   'cleanup.policy': {
-    type: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
+    type: { kind: 'choice', values: ['delete', 'compact', 'compact,delete', 'delete,compact', ''] },
     isList: true,
     default: 'delete',
     description:
-      'Delete old records by retention (delete), keep the latest record of each key (compact), or both.',
+      'Delete old records by retention (delete), keep the latest record of each key (compact), both, or neither. A compacted topic refuses records without a key.',
   },
   'delete.retention.ms': duration(
     0,
@@ -148,12 +171,7 @@ const appliedDefinitions = {
     'Records older than this are compacted even if the log is idle or below min.cleanable.dirty.ratio.',
   ),
   'min.cleanable.dirty.ratio': {
-    type: {
-      kind: 'text',
-      pattern: /^(0(\.\d{1,4})?|1(\.0{1,4})?)$/,
-      expected: '0 to 1',
-      numberOr: [],
-    },
+    type: { kind: 'ratio' },
     default: '0.5',
     description: 'Fraction of the log that must be uncompacted before compaction runs.',
   },
@@ -179,6 +197,12 @@ const appliedDefinitions = {
     60_000,
     'How long committed records of a tiered topic may wait to fill an object before they are uploaded. This limits what a restore loses.',
   ),
+  'errors.deadletterqueue.group.enable': {
+    type: { kind: 'boolean' },
+    default: 'false',
+    description:
+      "Adds Kafka's `__dlq.errors.*` headers to the dead letters that queues write to this topic. Unlike in Kafka, queues can also use a topic without it.",
+  },
   'guard.lock': {
     type: { kind: 'text', pattern: /^[!-~]{0,249}$/, expected: 'a lock name, or empty' },
     default: '',
@@ -222,9 +246,11 @@ export interface TopicSettings {
   readonly segmentMs: number;
   readonly maxMessageBytes: number;
   readonly usesLogAppendTime: boolean;
+  readonly maxTimestampAheadMs: number;
+  readonly maxTimestampBehindMs: number;
   readonly flush: FlushMode;
-  /** Undefined if not set. Use `effectiveMinIsr` for the value that applies to a partition. */
-  readonly minInsyncReplicas: number | undefined;
+  /** Use `effectiveMinIsr` for the value that applies to a partition. */
+  readonly minInsyncReplicas: number;
   /** Use `effectiveSemiSyncReplicas` for the value that applies to a partition. */
   readonly semiSyncReplicas: number | 'majority';
   readonly semiSyncTimeoutMs: number;
@@ -246,12 +272,15 @@ export interface TopicSettings {
   readonly maxCompactionLagMs: number;
   /** The lock that must guard every write, if any. */
   readonly guardLock: string | undefined;
+  readonly hasKafkaDeadLetterHeaders: boolean;
 }
 
 /** Validates one setting in isolation from the others. Returns undefined if it is valid. */
 export function validateTopicSetting(name: string, value: string): SettingError | undefined {
   const setting = findSetting(acceptedTopicSettings, name, value);
-  return 'expected' in setting ? setting : validateSetting(setting, value);
+  return 'expected' in setting
+    ? setting
+    : validateSetting(setting, normalizeSetting(setting, value));
 }
 
 /** Returns a setting's stored text, or undefined if the topic does not set it. */
@@ -268,16 +297,25 @@ export function readTopicSetting<Name extends TopicSettingName>(
   name: Name,
 ): TopicSettingValue<Name> {
   const { type, default: fallback } = definitions[name];
-  const text = config.get(name);
+  const given = config.get(name);
+  const text = given === undefined ? undefined : normalizeSetting(definitions[name], given);
   const isValid = text !== undefined && isValidSetting(type, text);
   return parseSetting(type, isValid ? text : fallback) as TopicSettingValue<Name>;
 }
 
-/** Parses a topic's config. Unknown names are ignored and invalid values get the default. */
-export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSettings {
+/**
+ * Parses a topic's config over the cluster's defaults. Unknown names are ignored and invalid values
+ * get the built-in default.
+ */
+export function readTopicSettings(
+  own: ReadonlyMap<string, string>,
+  defaults?: ReadonlyMap<string, string>,
+): TopicSettings {
+  const config = defaults?.size ? new Map([...defaults, ...own]) : own;
   const read = <Name extends TopicSettingName>(name: Name) => readTopicSetting(config, name);
+  const keepsAll = read('cleanup.policy') === '';
   const limit = (name: RetentionName | `local.${RetentionName}`) =>
-    read(name) < 0 ? undefined : read(name);
+    keepsAll || read(name) < 0 ? undefined : read(name);
   const compacts = read('cleanup.policy').includes('compact');
   const remoteStorage = read('remote.storage.enable');
   const isTiered = remoteStorage && !compacts;
@@ -292,14 +330,13 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     localRetentionBytes: localLimit('retention.bytes'),
     uploadIntervalMs: read('remote.upload.interval.ms'),
     segmentBytes: read('segment.bytes'),
-    segmentMs: read('segment.ms'),
-    maxMessageBytes: read('max.message.bytes'),
+    segmentMs: Math.max(read('segment.ms'), minSegmentMs),
+    maxMessageBytes: Math.min(read('max.message.bytes'), limits.maxBatchBytes),
+    maxTimestampAheadMs: read('message.timestamp.after.max.ms'),
+    maxTimestampBehindMs: read('message.timestamp.before.max.ms'),
     usesLogAppendTime: read('message.timestamp.type') === 'LogAppendTime',
     flush: read('flush'),
-    minInsyncReplicas:
-      explicitTopicSetting(config, 'min.insync.replicas') !== undefined
-        ? read('min.insync.replicas')
-        : undefined,
+    minInsyncReplicas: read('min.insync.replicas'),
     semiSyncReplicas: read('semi.sync.replicas'),
     semiSyncTimeoutMs: read('semi.sync.timeout.ms'),
     semiSyncOnTimeout: read('semi.sync.on.timeout'),
@@ -307,7 +344,11 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     maxLagTimeMs: read('replica.lag.time.max.ms'),
     throttledFollowers: listItems(read('follower.replication.throttled.replicas')),
     throttledLeaders: listItems(read('leader.replication.throttled.replicas')),
-    uncleanRecovery: read('unclean.recovery'),
+    uncleanRecovery:
+      explicitTopicSetting(config, 'unclean.recovery') === undefined &&
+      read('unclean.leader.election.enable')
+        ? 'longest'
+        : read('unclean.recovery'),
     compacts,
     deletes: read('cleanup.policy').includes('delete'),
     minDirtyRatio: read('min.cleanable.dirty.ratio'),
@@ -315,6 +356,7 @@ export function readTopicSettings(config: ReadonlyMap<string, string>): TopicSet
     minCompactionLagMs: read('min.compaction.lag.ms'),
     maxCompactionLagMs: read('max.compaction.lag.ms'),
     guardLock: read('guard.lock') || undefined,
+    hasKafkaDeadLetterHeaders: read('errors.deadletterqueue.group.enable'),
   };
 }
 
@@ -326,19 +368,25 @@ export function findSettingConflict(config: ReadonlyMap<string, string>): string
   );
   if (interval !== undefined && explicit('flush') === 'os')
     return `${interval} needs flush=ack, but the topic has flush=os`;
+  const [isUnclean, recovery] = [
+    explicit('unclean.leader.election.enable'),
+    explicit('unclean.recovery'),
+  ];
+  if (isUnclean && recovery && (isUnclean === 'true') !== (recovery === 'longest'))
+    return `unclean.leader.election.enable=${isUnclean} contradicts unclean.recovery=${recovery}; reset one of them`;
   if (
-    explicit('unclean.leader.election.enable') !== undefined &&
-    explicit('unclean.recovery') === 'longest'
+    explicit('remote.log.copy.disable') === 'true' &&
+    explicit('remote.storage.enable') === 'true'
   )
-    return 'unclean.leader.election.enable=false contradicts unclean.recovery=longest; reset one of them';
-  const { minCompactionLagMs, maxCompactionLagMs } = readTopicSettings(config);
-  if (minCompactionLagMs > maxCompactionLagMs)
-    return `min.compaction.lag.ms=${minCompactionLagMs} exceeds max.compaction.lag.ms=${maxCompactionLagMs}; lower it, or raise max.compaction.lag.ms`;
+    return 'remote.log.copy.disable=true is not supported: a topic with remote.storage.enable=true always uploads its records';
   return undefined;
 }
 
-/** Describes a local retention limit that exceeds the topic's total one. */
-export function findRetentionConflict(settings: TopicSettings): string | undefined {
+/** Describes a limit that exceeds the one that should contain it. Either may be inherited. */
+export function findLimitConflict(settings: TopicSettings): string | undefined {
+  const { minCompactionLagMs, maxCompactionLagMs } = settings;
+  if (minCompactionLagMs > maxCompactionLagMs)
+    return `min.compaction.lag.ms=${minCompactionLagMs} exceeds max.compaction.lag.ms=${maxCompactionLagMs}; lower it, or raise max.compaction.lag.ms`;
   const pairs = [
     ['retention.ms', settings.localRetentionMs, settings.retentionMs],
     ['retention.bytes', settings.localRetentionBytes, settings.retentionBytes],
@@ -351,7 +399,7 @@ export function findRetentionConflict(settings: TopicSettings): string | undefin
 
 /** The min ISR of a partition, capped at its replica count (rule B3.19). */
 export function effectiveMinIsr(settings: TopicSettings, replicas: number): number {
-  return Math.min(settings.minInsyncReplicas ?? 2, replicas);
+  return Math.min(settings.minInsyncReplicas, replicas);
 }
 
 /** How many of a partition's replicas must store an `acks=semi-sync` write. */

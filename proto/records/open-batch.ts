@@ -20,9 +20,15 @@ export function openBatch(bytes: Buffer, header: BatchHeader): RecordCursor | Ba
 }
 
 /** The uncompressed records of a valid batch. */
-export interface ValidRecords extends RecordSpan {
+export interface ValidRecords extends RecordSpan, RecordSummary {}
+
+/** What a topic's rules need to know about the records of a batch. */
+export interface RecordSummary {
   /** The largest create time, or -1 if there is none. The header may state a different one. */
   readonly maxTimestamp: number;
+  /** The smallest create time other than -1, which means none. Infinity if there is none. */
+  readonly minTimestamp: number;
+  readonly hasKeylessRecord: boolean;
 }
 
 /** Like `openBatch`, but returns the byte range. `maxBytes` lowers the decompression limit. */
@@ -47,6 +53,8 @@ function walkRecords(
   const reader = new ByteReader(bytes, from, to);
   let lastDelta = -1;
   let maxTimestamp = -1;
+  let minTimestamp = Infinity;
+  let hasKeylessRecord = false;
   for (let index = 0; index < header.recordCount; index++) {
     const length = reader.varint();
     const end = reader.at + length;
@@ -57,7 +65,7 @@ function walkRecords(
     const timestamp = header.baseTimestamp + reader.varlong();
     if (!Number.isSafeInteger(timestamp)) reader.fail('timestamp exceeds 2^53 - 1');
     const delta = reader.varint();
-    skipNullable(reader);
+    if (!skipNullable(reader)) hasKeylessRecord = true;
     skipNullable(reader);
     checkHeaders(reader);
 
@@ -71,10 +79,11 @@ function walkRecords(
     }
     lastDelta = delta;
     if (timestamp > maxTimestamp) maxTimestamp = timestamp;
+    if (timestamp < minTimestamp && timestamp !== -1) minTimestamp = timestamp;
     reader.end = to;
   }
   return reader.at === to
-    ? { bytes, from, to, maxTimestamp }
+    ? { bytes, from, to, maxTimestamp, minTimestamp, hasKeylessRecord }
     : invalidRecord(header.recordCount, 'unexpected bytes after the last record');
 }
 
@@ -91,10 +100,11 @@ function checkHeaders(reader: ByteReader): void {
   }
 }
 
-/** Skips a length-prefixed field, where a length of -1 means null. */
-function skipNullable(reader: ByteReader): void {
+/** Skips a length-prefixed field. Returns false if it is null, which has a length of -1. */
+function skipNullable(reader: ByteReader): boolean {
   const length = reader.varint();
   if (length !== -1) reader.skip(length);
+  return length !== -1;
 }
 
 function invalidRecord(index: number, reason: string): BatchError {

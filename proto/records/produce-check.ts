@@ -6,11 +6,13 @@
  * epoch that they send are overwritten.
  */
 import { limits } from '../model/limits.ts';
+import type { TopicSettings } from '../model/topic-settings.ts';
 import { type BatchError, batchError } from './batch-error.ts';
 import { type BatchHeader, crcMatches, readBatchHeader } from './batch-header.ts';
 import { attributeBits, batchHeaderBytes, minRecordBytes } from './batch-layout.ts';
 import { decompressionLimit } from './compression/codecs.ts';
 import { isTransactional } from './control-batch.ts';
+import type { RecordSummary } from './open-batch.ts';
 
 export interface ProduceLimits {
   /** The topic's `max.message.bytes`, applied to the batch as sent. */
@@ -26,7 +28,7 @@ export function checkProducedBatch(
   if (span.end - span.at > produceLimits.maxBatchBytes) {
     return batchError(
       'RECORD_TOO_LARGE',
-      `batch of ${span.end - span.at} bytes exceeds the topic's max.message.bytes of ${produceLimits.maxBatchBytes}`,
+      `batch of ${span.end - span.at} bytes exceeds ${describeSizeLimit(produceLimits.maxBatchBytes)}`,
     );
   }
   const header = readBatchHeader(bytes, span.at, span.end);
@@ -96,22 +98,56 @@ function checkProducer(header: BatchHeader): BatchError | undefined {
   );
 }
 
-function formatSeconds(ms: number): string {
-  return `${Math.round(ms / 1000)} s`;
-}
-
 function checkBaseTimestamp({ baseTimestamp }: BatchHeader): BatchError | undefined {
   return baseTimestamp < -1
     ? batchError('INVALID_TIMESTAMP', 'batch timestamp is negative')
     : undefined;
 }
 
-/** Rejects a record from the far future, which would suspend retention and expire producers. */
-export function checkMaxTimestamp(latest: number, nowMs: number): BatchError | undefined {
-  if (latest <= nowMs + limits.maxTimestampAheadMs) return undefined;
-  const [ahead, limit] = [latest - nowMs, limits.maxTimestampAheadMs].map(formatSeconds);
+/** Names the limit that a batch has exceeded. Raising the topic's setting helps only up to the brokers' own. */
+export function describeSizeLimit(maxBytes: number): string {
+  return maxBytes < limits.maxBatchBytes
+    ? `the topic's max.message.bytes of ${maxBytes}`
+    : `the brokers' limit of ${maxBytes} bytes, which a higher max.message.bytes does not raise`;
+}
+
+export type TimestampLimits = Partial<
+  Pick<TopicSettings, 'maxTimestampAheadMs' | 'maxTimestampBehindMs'>
+>;
+
+/** Rejects records whose create time is further from the clock than their topic allows. */
+export function checkTimestamps(
+  { minTimestamp, maxTimestamp }: Omit<RecordSummary, 'hasKeylessRecord'>,
+  {
+    maxTimestampAheadMs = limits.maxTimestampAheadMs,
+    maxTimestampBehindMs = Infinity,
+  }: TimestampLimits,
+  nowMs: number,
+): BatchError | undefined {
+  if (maxTimestamp - nowMs > maxTimestampAheadMs)
+    return timestampError(
+      maxTimestamp,
+      nowMs,
+      `message.timestamp.after.max.ms=${maxTimestampAheadMs}`,
+    );
+  if (nowMs - minTimestamp > maxTimestampBehindMs)
+    return timestampError(
+      minTimestamp,
+      nowMs,
+      `message.timestamp.before.max.ms=${maxTimestampBehindMs}`,
+    );
+  return undefined;
+}
+
+function timestampError(timestamp: number, nowMs: number, limit: string): BatchError {
+  const distance = `${Math.ceil(Math.abs(timestamp - nowMs))} ms ${timestamp > nowMs ? 'ahead of' : 'behind'}`;
   return batchError(
     'INVALID_TIMESTAMP',
-    `timestamp ${latest} is ${ahead} ahead of this broker's clock (limit: ${limit}); check the producer's and the broker's clocks`,
+    `timestamp ${timestamp} is ${distance} this broker's clock, but the topic has ${limit}; check the producer's and the broker's clocks`,
   );
+}
+
+/** The error for a record without a key in a compacted topic, where it would stay for ever. */
+export function missingKeyError(topic: string): BatchError {
+  return batchError('INVALID_RECORD', `topic "${topic}" is compacted, so every record needs a key`);
 }

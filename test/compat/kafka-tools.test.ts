@@ -124,3 +124,42 @@ it('kafka-reassign-partitions sets a throttle, moves a replica and clears the th
   expect(await reassign('--verify')).toContain('moved-0 is completed');
   await expect.poll(rate).toBeUndefined();
 });
+
+it('kafka-configs sets a default that topics inherit, and lists brokers and groups', async () => {
+  const java = await Java.install();
+  const configs = (line: string) =>
+    java.run(
+      'kafka.admin.ConfigCommand',
+      '--bootstrap-server',
+      cluster.brokers.join(),
+      ...line.split(' '),
+    );
+  await client.admin.createTopic({ name: 'heir' });
+  await configs('--alter --entity-type brokers --entity-default --add-config log.roll.ms=3600000');
+  expect(await configs('--describe --topic heir --all')).toContain(
+    'segment.ms=3600000 sensitive=false synonyms={DYNAMIC_DEFAULT_BROKER_CONFIG:log.roll.ms=3600000,',
+  );
+  const broker = await configs('--describe --broker 1 --all');
+  expect(broker).toContain(`advertised.listeners=PLAINTEXT://${cluster.brokers[0]} `);
+  expect(broker).toContain('auto.create.topics.enable=false ');
+  await configs('--alter --group mail --add-config errors.deadletterqueue.topic.name=heir');
+  expect(await configs('--describe --entity-type groups')).toContain('topic.name=heir ');
+});
+
+it('kafka-metadata-quorum describes the controllers', async () => {
+  const java = await Java.install();
+  const describe = (option: string) =>
+    java.run(
+      'org.apache.kafka.tools.MetadataQuorumCommand',
+      '--bootstrap-server',
+      cluster.brokers.join(),
+      'describe',
+      option,
+    );
+  expect(await describe('--status')).toMatch(/LeaderId: +[123]\n.*CONTROLLER:\/\/127.0.0.1:/s);
+  expect((await describe('--replication')).match(/Leader|Follower/g)).toEqual([
+    'Leader',
+    'Follower',
+    'Follower',
+  ]);
+});

@@ -68,6 +68,7 @@ async function writeAndRead(client: Client): Promise<void> {
       void record;
   await client.admin.deleteRecords({ ...topicPartition, before: 2n });
   await client.admin.describeTopic(topic);
+  await client.admin.describeTopicDefaults();
 }
 
 async function useGroup(client: Client): Promise<void> {

@@ -19,7 +19,7 @@ describe('data loss estimates of cluster elect', () => {
     const write = async (records: number, acks: 'all' | 'leader' | 'semi-sync', bytes = 1) => {
       const producer = client.producer({ acks });
       for (let sent = 0; sent < records; sent++)
-        await run(producer.send({ topic: 't', value: Buffer.alloc(bytes) }));
+        await run(producer.send({ topic: 't', key: 'k', value: Buffer.alloc(bytes) }));
     };
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
     await write(2, 'all');

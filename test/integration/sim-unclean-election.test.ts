@@ -160,7 +160,7 @@ describe('a replica that rejoins after an unclean election', () => {
     const config = { 'cleanup.policy': 'compact', 'min.insync.replicas': '2' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[2, 3, 4]], config }));
     const producer = client.producer();
-    const send = () => run(producer.send({ topic: 't', value: Buffer.alloc(500_000) }));
+    const send = () => run(producer.send({ topic: 't', key: 'k', value: Buffer.alloc(500_000) }));
     const state = () => cluster.partitions()[0]?.state;
     const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
     const storedAt = (node: number) => cluster.replica(node, topicId, 0)?.log.storedEnd ?? 0;

@@ -1,14 +1,20 @@
 import {
+  defaultPartitionCount,
   defaultReplicaCount,
   type MetadataImage,
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
-import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
+import {
+  allBrokers,
+  brokerSettings,
+  clusterSettings,
+} from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
+import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
@@ -36,8 +42,10 @@ import { type ClientStream, type RequestContext, type StreamSession } from '../r
 import { type DeleteRecordsRequest, deleteRecords } from './delete-records.ts';
 import {
   type ClusterDescription,
+  configSources,
   describeCluster,
   describeTopic,
+  describeTopicDefaults,
   type TopicDescription,
 } from './descriptions.ts';
 import { EventSession, type EventSubscription } from './event-session.ts';
@@ -70,6 +78,7 @@ export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings
   /** The dynamic settings of this broker, which take precedence over those `shared` by all. */
   readonly own: ReadonlyMap<string, string>;
   readonly shared: ReadonlyMap<string, string>;
+  readonly image: MetadataImage;
 }
 
 type Permission = readonly [Operation, Resource];
@@ -220,19 +229,18 @@ export class AdminApi {
     return name;
   }
 
-  /** Returns a topic's explicit settings, and the replica count on which its min ISR depends. */
-  async topicConfig(
-    context: RequestContext,
-    name: string,
-  ): Promise<{ config: ReadonlyMap<string, string>; replicas: number }> {
+  async topicConfig(context: RequestContext, name: string): Promise<TopicConfigSources> {
     this.#options.admission.authorize(context, 'describe-configs', { kind: 'topic', name });
     const topic = await this.#findTopic(context, (image) => topicNamed(image, name));
     if (topic === undefined)
       throw new HighwaterError('UNKNOWN_TOPIC', `topic ${quoteName(name)} does not exist`);
-    return {
-      config: topic.config,
-      replicas: topic.partitions.get(partitionNumber(0))?.replicas.length ?? 1,
-    };
+    return configSources(this.#options.metadata.image, topic);
+  }
+
+  async describeTopicDefaults(
+    context: RequestContext,
+  ): Promise<{ settings: SettingDescription[] }> {
+    return { settings: describeTopicDefaults(await this.latestImage(context, 'describe')) };
   }
 
   /** Returns the explicit settings of a consumer group, which need not exist. */
@@ -248,11 +256,49 @@ export class AdminApi {
     admission.authorize(context, 'describe-configs', { kind: 'cluster' });
     const dynamic = (broker: number) =>
       metadata.image.brokerConfigs.get(broker) ?? new Map<string, string>();
-    return { nodeId, settings, own: dynamic(nodeId), shared: dynamic(allBrokers) };
+    return {
+      nodeId,
+      settings,
+      own: dynamic(nodeId),
+      shared: dynamic(allBrokers),
+      image: metadata.image,
+    };
   }
 
-  get defaultReplicationFactor(): number {
-    return defaultReplicaCount(this.#options.metadata.image);
+  /** Names the topics and groups with settings that the client may see, and the live brokers. */
+  async configurableNames(
+    context: RequestContext,
+  ): Promise<Record<'topics' | 'brokers' | 'groups', string[]>> {
+    const { admission } = this.#options;
+    const { topics, brokers, queues, groupConfigs } = await this.latestImage(
+      context,
+      'describe-configs',
+    );
+    const groups = new Set(Array.from(groupConfigs.entries(), ([name]) => name));
+    for (const { name, config } of queues.values()) if (config.size > 0) groups.add(name);
+    return {
+      topics: topics
+        .values()
+        .map(({ name }) => name)
+        .filter((name) => admission.maySeeTopic(context, name)),
+      brokers: brokers
+        .values()
+        .filter(({ state }) => state !== 'fenced')
+        .map(({ nodeId }) => String(nodeId)),
+      groups: [...groups].filter((name) =>
+        admission.allows(context, 'describe', { kind: 'group', name }),
+      ),
+    };
+  }
+
+  /** What a topic gets unless its creator says otherwise. */
+  get newTopic(): Omit<TopicConfigSources, 'config'> & { readonly partitions: number } {
+    const { image } = this.#options.metadata;
+    return {
+      defaults: image.topicDefaults,
+      partitions: defaultPartitionCount(image),
+      replicas: defaultReplicaCount(image),
+    };
   }
 
   /** Must be sent to the partition's leader. */
@@ -316,9 +362,10 @@ export class AdminApi {
 
   describeBroker(context: RequestContext): DiskUsage & Pick<AdminApiOptions, 'settings'> {
     const { settings, own, shared } = this.brokerConfig(context);
-    const dynamic = brokerSettings.flatMap(({ name, description }) => {
+    const dynamic = clusterSettings.flatMap(({ name, description, isIgnored }) => {
       const value = own.get(name) ?? shared.get(name);
-      return value === undefined ? [] : [{ name, value, isDefault: false, description }];
+      const caveat = isIgnored ? 'not applied' : undefined;
+      return value === undefined ? [] : [{ name, value, isDefault: false, description, caveat }];
     });
     return { ...diskUsage(this.#storage()), settings: [...settings, ...dynamic] };
   }

@@ -6,10 +6,15 @@ import {
   isUnderReplicated,
   needsOutgoingReplicas,
   partitionMinIsr,
+  stableReplicaCount,
   targetReplicas,
 } from '../../../proto/metadata/eligibility.ts';
 import {
   type BrokerImage,
+  clusterSetting,
+  defaultPartitionCount,
+  defaultReplicaCount,
+  defaultsFor,
   type MetadataImage,
   type TopicImage,
   topicNamed,
@@ -22,6 +27,12 @@ import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
+import {
+  describeTopicSettings,
+  noDefaults,
+  type TopicConfigSources,
+  topicDefaultSettings,
+} from '../../../proto/model/topic-defaults.ts';
 import { kafkaTopicSettings, topicSettings } from '../../../proto/model/topic-settings.ts';
 import type { MetadataSource, PartitionImage } from '../../cluster/metadata-source.ts';
 import {
@@ -177,12 +188,10 @@ export async function describeTopic(
     if (isTopicName(name)) details.set('topic', name);
     throw failureToError({ ...found.failure, details });
   }
-  const { topicId, config } = topic;
+  const { topicId } = topic;
   const states = [...topic.partitions.values()];
   const replicas = states.map(({ partition }) => partitions.replica(topicId, partition));
   const progress = await measureProgress(replicas, deadline);
-  // This is the only default that depends on the topic, so report its effective value.
-  const minIsr = String(states[0] === undefined ? 1 : partitionMinIsr(topic, states[0]));
   return {
     topicId,
     name,
@@ -194,18 +203,46 @@ export async function describeTopic(
           ? describeElection(image, topic, state)
           : describeReassignment(image, topic, state, state.leader),
     })),
-    settings: [
-      ...topicSettings,
-      ...kafkaTopicSettings.filter((setting) => config.has(setting.name)),
-    ].map((setting) => ({
-      name: setting.name,
-      value:
-        config.get(setting.name) ??
-        (setting.name === 'min.insync.replicas' ? minIsr : (setting.default ?? '')),
-      isDefault: !config.has(setting.name),
-      description: setting.description,
-    })),
+    settings: describeTopicSettings(configSources(image, topic)).filter(isWorthListing),
   };
+}
+
+export function configSources(image: MetadataImage, topic: TopicImage): TopicConfigSources {
+  const first = topic.partitions.get(partitionNumber(0));
+  const replicas = first === undefined ? 1 : stableReplicaCount(first);
+  return { config: topic.config, defaults: defaultsFor(image, topic), replicas };
+}
+
+/** Describes what a topic gets if it is created without any settings. */
+export function describeTopicDefaults(image: MetadataImage): SettingDescription[] {
+  const inherited = describeTopicSettings({
+    config: noDefaults,
+    defaults: image.topicDefaults,
+    replicas: Infinity,
+  });
+  return topicDefaultSettings
+    .map(
+      ({ name, description }) =>
+        inherited.find((setting) => setting.name === name) ?? {
+          name,
+          value: String(
+            name === 'num.partitions' ? defaultPartitionCount(image) : defaultReplicaCount(image),
+          ),
+          isDefault: true,
+          isClusterDefault: clusterSetting(image, name) !== undefined,
+          description,
+        },
+    )
+    .filter(isWorthListing);
+}
+
+/** Leaves out the settings that exist only for Kafka's tools, unless someone has set them. */
+function isWorthListing({ name, isDefault, isClusterDefault }: SettingDescription): boolean {
+  return (
+    !isDefault ||
+    isClusterDefault === true ||
+    !kafkaTopicSettings.some((other) => other.name === name)
+  );
 }
 
 /**

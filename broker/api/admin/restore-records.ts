@@ -7,7 +7,6 @@ import { offset } from '../../../proto/model/offset.ts';
 import { isRestoring, maxRestoredBatches } from '../../../proto/model/restore.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
-import { checkMaxTimestamp } from '../../../proto/records/produce-check.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
@@ -26,7 +25,6 @@ export interface RestoreRecordsRequest {
 interface Dependencies {
   readonly partitions: HostedPartitions;
   readonly inspector: BatchInspector;
-  readonly clock: Clock;
 }
 
 const allowedAttributes =
@@ -78,7 +76,8 @@ function append(
   });
 }
 
-async function validate({ inspector, clock }: Dependencies, bytes: Buffer): Promise<BatchHeader[]> {
+/** Checks only the format. The topic's rules for keys and timestamps may be newer than its records. */
+async function validate({ inspector }: Dependencies, bytes: Buffer): Promise<BatchHeader[]> {
   const headers: BatchHeader[] = [];
   for (let at = 0; at < bytes.length; ) {
     const header = nextBatch(bytes, at);
@@ -94,9 +93,7 @@ async function validate({ inspector, clock }: Dependencies, bytes: Buffer): Prom
         'INVALID_REQUEST',
         `a request may restore at most ${maxRestoredBatches} batches`,
       );
-    const verdict =
-      checkMaxTimestamp(header.maxTimestamp, clock.wall()) ??
-      (await inspector.inspect({ bytes, header }));
+    const verdict = await inspector.inspect({ bytes, header });
     if (verdict.kind === 'error') throw new HighwaterError(verdict.code, verdict.reason);
     at += header.byteLength;
   }

@@ -10,7 +10,7 @@ import {
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
-import { validateRecords } from '../../../proto/records/open-batch.ts';
+import { type RecordSummary, validateRecords } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
 export interface InspectionJob {
@@ -30,10 +30,8 @@ export interface TimedOffset {
 
 export type Inspection = ValidBatch | UnreadableBatch;
 
-interface ValidBatch {
+interface ValidBatch extends RecordSummary {
   readonly kind: 'valid';
-  /** The largest create time of the records. */
-  readonly maxTimestamp: number;
   readonly uncompressedBytes: number;
   readonly found: TimedOffset | undefined;
   /** Empty unless the job asked for them. */
@@ -56,6 +54,8 @@ export function inspectBatch(job: InspectionJob, maxBytes?: number): Inspection 
   return {
     kind: 'valid',
     maxTimestamp: span.maxTimestamp,
+    minTimestamp: span.minTimestamp,
+    hasKeylessRecord: span.hasKeylessRecord,
     uncompressedBytes: span.to - span.from,
     found: job.find && findRecord(new RecordCursor(job.header, span), job.find),
     records: job.keepsRecords ? span.bytes.subarray(span.from, span.to) : noRecords,

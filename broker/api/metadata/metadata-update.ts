@@ -2,7 +2,12 @@
 
 import { allViaListener, viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
-import type { BrokerImage, MetadataImage, TopicImage } from '../../../proto/metadata/image.ts';
+import {
+  type BrokerImage,
+  defaultsFor,
+  type MetadataImage,
+  type TopicImage,
+} from '../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
 import type { PartitionImage } from '../../cluster/metadata-source.ts';
@@ -35,6 +40,7 @@ interface BrokerMetadata
 
 interface TopicMetadata extends Pick<TopicImage, 'topicId' | 'name' | 'config'> {
   readonly internal: boolean;
+  readonly defaults?: Pick<TopicImage, 'config'> | undefined;
   readonly partitions: readonly PartitionMetadata[];
 }
 
@@ -66,7 +72,8 @@ export function snapshotUpdate(
 ): MetadataUpdate {
   const topics: TopicMetadata[] = [];
   for (const topic of image.topics.values())
-    if (filter(topic.name)) topics.push(topicMetadata(topic, [...topic.partitions.values()]));
+    if (filter(topic.name))
+      topics.push(topicMetadata(image, topic, [...topic.partitions.values()]));
   return {
     ...header(image, status),
     isSnapshot: true,
@@ -93,6 +100,7 @@ export function deltaUpdate(
     removedBrokers: [...delta.removedBrokers, ...unreachable.map(({ nodeId }) => nodeId)],
     topics: delta.topics.map(({ topic, partitions }) =>
       topicMetadata(
+        image,
         topic,
         partitions.map(({ after }) => after),
       ),
@@ -144,13 +152,19 @@ function brokerMetadata(broker: BrokerImage): BrokerMetadata {
   return { nodeId, host, port, rack, machine, brokerEpoch, fenced: state === 'fenced', draining };
 }
 
-function topicMetadata(topic: TopicImage, partitions: readonly PartitionMetadata[]): TopicMetadata {
+function topicMetadata(
+  image: MetadataImage,
+  topic: TopicImage,
+  partitions: readonly PartitionMetadata[],
+): TopicMetadata {
   const { topicId, name, isInternal, config } = topic;
-  return { topicId, name, internal: isInternal, partitions, config };
+  const inherited = defaultsFor(image, topic);
+  const defaults = inherited.size === 0 ? undefined : { config: inherited };
+  return { topicId, name, internal: isInternal, partitions, config, defaults };
 }
 
-function countEntries({ config, partitions }: TopicMetadata): number {
-  let entries = 1 + partitions.length;
+function countEntries({ config, defaults, partitions }: TopicMetadata): number {
+  let entries = 1 + partitions.length + (defaults?.config.size ?? 0);
   // A list of throttled replicas can be as large as many entries.
   for (const { length } of config.values())
     entries += 1 + Math.floor(length / approximateEntryBytes);

@@ -184,7 +184,7 @@ export class RoutingApi {
   async #create(context: RequestContext, names: readonly string[]): Promise<Map<string, Failure>> {
     const defaults = {
       requestId: '',
-      partitions: 1,
+      partitions: 0,
       replicationFactor: 0,
       config: new Map<string, string>(),
       assignment: [],

@@ -1,14 +1,18 @@
 /**
  * Decides whether a produced batch may enter the log.
  *
- * The topic's size limit and the clock may both have changed since a retried
+ * The topic's settings and the clock may both have changed since a retried
  * batch was first written. They therefore reject only a batch that is certainly new (rule 6.9).
  */
 
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchError } from '../../../proto/records/batch-error.ts';
 import { type BatchHeader, stampTimestamp } from '../../../proto/records/batch-header.ts';
-import { checkMaxTimestamp, checkProducedBatch } from '../../../proto/records/produce-check.ts';
+import {
+  checkProducedBatch,
+  checkTimestamps,
+  missingKeyError,
+} from '../../../proto/records/produce-check.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { HostedPartition } from '../hosted-partitions.ts';
 import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
@@ -42,10 +46,12 @@ export function acceptRecords(
       ? { ...inspection, code: 'INVALID_RECORD' }
       : inspection;
   }
+  const error =
+    (topic.usesLogAppendTime ? undefined : checkTimestamps(inspection, topic, nowMs)) ??
+    (topic.compacts && inspection.hasKeylessRecord ? missingKeyError(topic.name) : undefined);
+  if (error !== undefined && isCertainlyNew(replica, header)) return error;
   if (topic.usesLogAppendTime) return stampTimestamp(bytes, header, Math.floor(nowMs), true);
   const { maxTimestamp } = inspection;
-  const error = checkMaxTimestamp(maxTimestamp, nowMs);
-  if (error !== undefined && isCertainlyNew(replica, header)) return error;
   return maxTimestamp === header.maxTimestamp
     ? header
     : stampTimestamp(bytes, header, maxTimestamp, false);

@@ -16,6 +16,8 @@ export interface TopicDefinition {
   readonly partitions: number;
   readonly replicationFactor: number;
   readonly config: ReadonlyMap<string, string>;
+  /** The cluster-wide defaults that the topic followed. */
+  readonly defaults: ReadonlyMap<string, string>;
   readonly deletedAtMs?: number | undefined;
   readonly isLost: boolean;
 }
@@ -41,7 +43,7 @@ export function planTopics(
   const topics = image.topics
     .values()
     .filter(({ isInternal, settings }) => !isInternal && !isRestoring(settings))
-    .map(define);
+    .map((topic) => define(topic, image.topicDefaults));
   const expired: TopicDefinition[] = [];
   const wasRecovered =
     previous !== undefined &&
@@ -58,10 +60,21 @@ export function planTopics(
   return { topics, expired };
 }
 
-function define({ topicId, name, config, partitions }: TopicImage): TopicDefinition {
+function define(
+  { topicId, name, config, partitions }: TopicImage,
+  defaults: TopicDefinition['defaults'],
+): TopicDefinition {
   const first = partitions.get(partitionNumber(0));
   const replicationFactor = first === undefined ? 1 : targetReplicas(first).length;
-  return { topicId, name, config, partitions: partitions.size, replicationFactor, isLost: false };
+  return {
+    topicId,
+    name,
+    config,
+    defaults,
+    partitions: partitions.size,
+    replicationFactor,
+    isLost: false,
+  };
 }
 
 const portableKinds: ReadonlySet<RecordKind | undefined> = new Set([

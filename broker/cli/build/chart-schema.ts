@@ -104,6 +104,8 @@ function settingSchema(type: SettingType): object {
   switch (type.kind) {
     case 'integer':
       return integer(type.min, type.max);
+    case 'ratio':
+      return { type: 'number', minimum: 0, maximum: 1 };
     case 'choice':
       return oneOf(...type.values);
     case 'fixed':

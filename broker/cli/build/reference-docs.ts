@@ -3,13 +3,14 @@
  * `npm run docs` writes them, and a test fails if the committed pages are stale.
  */
 
-import { brokerSettings } from '../../../proto/model/broker-settings.ts';
+import { brokerSettings, deadLetterSettings } from '../../../proto/model/broker-settings.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
 import { groupSettings } from '../../../proto/model/group-settings.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { nodeSettings } from '../../../proto/model/node-settings.ts';
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import { describeSettingType, type SettingDefinition } from '../../../proto/model/setting.ts';
+import { brokerSettingName, topicDefaultSettings } from '../../../proto/model/topic-defaults.ts';
 import { kafkaTopicSettings } from '../../../proto/model/topic-settings.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { advertisedRoutes } from '../../listeners/kafka/routes.ts';
@@ -84,9 +85,18 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     '### Other Kafka topic settings',
     '',
-    "These are accepted so that Kafka's tools can send them. Most accept only Kafka's default, and refuse any other value.",
+    "These are stored and returned, so that Kafka's tools see no drift, but change nothing. `highwater topic describe` and",
+    'the console mark them "not applied", except for the flush intervals, which are always met.',
     '',
     ...table(kafkaTopicSettings),
+    '',
+    '### Cluster-wide defaults',
+    '',
+    'These can have a [default for all topics](../operations/topic-defaults.md).',
+    '',
+    "| Setting | Name in Kafka's tools |",
+    '| --- | --- |',
+    ...topicDefaultSettings.map(({ name }) => `| \`${name}\` | \`${brokerSettingName(name)}\` |`),
     '',
     '## Consumer group',
     '',
@@ -105,6 +115,10 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     "Set these for one broker or for all, with `AlterBroker` or with Kafka's tools. They need no restart.",
     '',
     ...table(brokerSettings),
+    '',
+    'These can be set only for all brokers, like the [defaults for topics](#cluster-wide-defaults).',
+    '',
+    ...table(deadLetterSettings),
     '',
   ].join('\n');
 }

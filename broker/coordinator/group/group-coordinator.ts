@@ -1,6 +1,6 @@
 /** The consumer group coordinator: the coordinator runtime on `__groups`, keyed by group name. */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import { groupShardCount, groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import {
   type CoordinatorOptions,
   CoordinatorRuntime,
@@ -20,7 +20,7 @@ export interface GroupCoordinatorOptions extends CoordinatorOptions {
   readonly busyBytes?: number | undefined;
 }
 
-const topic = internalTopic(groupsTopic, 16, 16 * 1024 * 1024);
+const topic = internalTopic(groupsTopic, groupShardCount, 16 * 1024 * 1024);
 const maxExpiryIntervalMs = 60_000;
 
 export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupCoordinator {

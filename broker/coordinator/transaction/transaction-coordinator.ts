@@ -9,7 +9,7 @@ import type {
 } from '../../../proto/generated/highwater/v1/transaction.ts';
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
-import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
+import { transactionShardCount, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
@@ -63,7 +63,7 @@ export type TransactionPage = ListTransactionsResponse;
 /** Keeps a page under 1 MB even with the longest IDs. */
 const pageSize = 3_000;
 /** Segments are small, because every transaction writes three records and a failover replays them. */
-const topic = internalTopic(transactionsTopic, 16, 4 * 1024 * 1024);
+const topic = internalTopic(transactionsTopic, transactionShardCount, 4 * 1024 * 1024);
 const maxExpiryIntervalMs = 60_000;
 const defaultHangingCheckMs = 5_000;
 

@@ -97,6 +97,9 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   router.unary(adminService.describeTopic, (context, { name }) =>
     admin.describeTopic(context, name),
   );
+  router.unary(adminService.describeTopicDefaults, (context) =>
+    admin.describeTopicDefaults(context),
+  );
   router.unary(adminService.describeCluster, (context) =>
     Promise.resolve(admin.describeCluster(context)),
   );

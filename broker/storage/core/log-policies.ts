@@ -20,6 +20,12 @@ export interface NextBatch {
 }
 
 /**
+ * A segment stays active for at least this long per segment that its log has. A week of writes with
+ * `segment.ms=1` then leaves about 11,000 segments instead of millions.
+ */
+const minAgePerSegmentMs = 10;
+
+/**
  * Whether the next batch belongs in a new segment.
  *
  * Until the first write after loading, age is the difference between record timestamps. These are
@@ -30,11 +36,15 @@ export function shouldRoll(
   settings: RollSettings,
   active: ActiveSegmentInfo,
   next: NextBatch,
+  sealedCount = 0,
 ): boolean {
   if (active.bytes === 0) return false;
   if (active.bytes + next.bytes > settings.segmentBytes) return true;
   if (active.firstWriteMs !== undefined)
-    return next.nowMs - active.firstWriteMs >= settings.segmentMs;
+    return (
+      next.nowMs - active.firstWriteMs >=
+      Math.max(settings.segmentMs, sealedCount * minAgePerSegmentMs)
+    );
   return active.firstTimestamp >= 0 && next.timestamp - active.firstTimestamp >= settings.segmentMs;
 }
 

@@ -182,7 +182,12 @@ export class ProducerState {
    * passes the current wall-clock time, since the original append time is unknown.
    */
   apply(batch: ProducerBatch, appendTimeMs: number): void {
-    if (batch.maxTimestamp > this.#largestTimestamp) this.#largestTimestamp = batch.maxTimestamp;
+    // A topic may allow timestamps far in the future, and one of those must not expire every producer.
+    const logTime = Math.min(
+      batch.maxTimestamp,
+      Math.floor(appendTimeMs) + limits.maxTimestampAheadMs,
+    );
+    if (logTime > this.#largestTimestamp) this.#largestTimestamp = logTime;
     if (batch.producerId < 0) return;
     const before = this.#find(batch.producerId);
     const isSame = before !== undefined && continuesSequence(before, batch);

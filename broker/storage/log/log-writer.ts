@@ -285,7 +285,12 @@ export class LogWriter implements FlushTarget {
   }
 
   #shouldRoll(active: ActiveSegment): boolean {
-    return this.#pending.shouldRoll(active, this.#log.config, this.#context.clock.now());
+    return this.#pending.shouldRoll(
+      active,
+      this.#log.config,
+      this.#context.clock.now(),
+      this.#segments?.sealedCount,
+    );
   }
 
   async #writePending(): Promise<void> {

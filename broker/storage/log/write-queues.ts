@@ -52,11 +52,16 @@ export class PendingBatches {
   }
 
   /** Whether the next batch belongs in a new segment. */
-  shouldRoll(active: ActiveSegmentInfo, settings: RollSettings, nowMs: number): boolean {
+  shouldRoll(
+    active: ActiveSegmentInfo,
+    settings: RollSettings,
+    nowMs: number,
+    sealedCount?: number,
+  ): boolean {
     const next = this.#batches.at(0);
     if (next === undefined) return false;
     const { bytes, maxTimestamp: timestamp } = next;
-    return shouldRoll(settings, active, { bytes: bytes.length, timestamp, nowMs });
+    return shouldRoll(settings, active, { bytes: bytes.length, timestamp, nowMs }, sealedCount);
   }
 
   get unjournaledBytes(): number {

@@ -96,6 +96,10 @@ export class SegmentSet {
     return [...this.#sealed, this.#active];
   }
 
+  get sealedCount(): number {
+    return this.#sealed.length;
+  }
+
   get bytes(): number {
     return this.#active.bytes + sumBytes(this.#sealed);
   }

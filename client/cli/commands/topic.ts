@@ -1,12 +1,13 @@
-/** `highwater topic create|list|describe|alter|delete`. */
+/** `highwater topic create|list|describe|alter|defaults|delete`. */
 
+import { clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
 import { planReplicationFactor } from '../../admin/core/replication-factor.ts';
 import type { PlannedMove } from '../../admin/core/spread-plan.ts';
 import type { PartitionStats } from '../../admin/statistics.ts';
-import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
+import type { SettingInfo, TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
@@ -37,14 +38,14 @@ export const topicCreateCommand: Command = {
       name: 'partitions',
       short: 'p',
       value: 'COUNT',
-      description: 'Number of partitions.',
-      default: '1',
+      description: "Number of partitions (default: the cluster's num.partitions, or 1).",
     },
     {
       name: 'replication-factor',
       short: 'r',
       value: 'COUNT',
-      description: 'Replicas per partition (default 3, or the number of machines if lower).',
+      description:
+        "Replicas per partition (default: the cluster's default.replication.factor, or up to 3).",
     },
     configOption,
     {
@@ -69,9 +70,10 @@ export const topicCreateCommand: Command = {
     if (assignment.length > 0 && conflicting !== undefined)
       throw new UsageError(`--assign cannot be combined with --${conflicting}`);
     const replicationFactor = integerOption(context, 'replication-factor', 1);
+    const partitions = integerOption(context, 'partitions', 1);
     const topic = {
       name,
-      partitions: integerOption(context, 'partitions', 1) ?? 1,
+      ...(partitions === undefined ? {} : { partitions }),
       config: Object.fromEntries(parseSettings(context, topicSettings)),
       validateOnly: context.has('validate-only'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
@@ -79,6 +81,10 @@ export const topicCreateCommand: Command = {
     };
     return withClient(context, async (client) => {
       const { topicId } = await client.admin.createTopic(topic, { signal: context.signal });
+      // A client that may create the topic but not describe it cannot learn the default count.
+      const count =
+        assignment.length ||
+        (partitions ?? client.context.metadata.view.topicsByName.get(name)?.partitions.length);
       if (topic.validateOnly)
         context.output.result('The request is valid. Nothing was changed.', {
           topic: name,
@@ -86,7 +92,7 @@ export const topicCreateCommand: Command = {
         });
       else
         context.output.result(
-          `Created topic "${name}" with ${plural(assignment.length || topic.partitions, 'partition')}.`,
+          `Created topic "${name}"${count === undefined ? '' : ` with ${plural(count, 'partition')}`}.`,
           { topic: name, topicId },
         );
       return exitCodes.ok;
@@ -150,15 +156,7 @@ export const topicDescribeCommand: Command = {
         partitionRows(topic, stats?.partitions ?? []),
       );
       context.output.print('');
-      context.output.rows(
-        ['setting', 'value', 'source'],
-        topic.settings.map(({ name: setting, value, isDefault }) => ({
-          setting,
-          value,
-          source: isDefault ? 'default' : 'topic',
-          default: isDefault,
-        })),
-      );
+      printSettings(context, topic.settings);
       return exitCodes.ok;
     }),
 };
@@ -214,6 +212,32 @@ export const topicAlterCommand: Command = {
           throw caught;
         });
       context.output.print(`Updated topic "${name}".`);
+      return exitCodes.ok;
+    });
+  },
+};
+
+export const topicDefaultsCommand: Command = {
+  options: [
+    {
+      ...configOption,
+      description:
+        'Set a default, for new topics and for existing ones without their own value. Repeatable.',
+    },
+    resetSettingOption,
+    ...clusterOptions,
+  ],
+  examples: [
+    'highwater topic defaults',
+    'highwater topic defaults --config retention.ms=30d --config num.partitions=6',
+    'highwater topic defaults --reset retention.ms',
+  ],
+  run(context) {
+    const changes = parseSettingChanges(context, [...topicSettings, ...clusterSettings]);
+    return withClient(context, async ({ admin }) => {
+      const limits = { signal: context.signal };
+      if (Object.keys(changes).length > 0) await admin.alterTopicDefaults(changes, limits);
+      printSettings(context, await admin.describeTopicDefaults(limits));
       return exitCodes.ok;
     });
   },
@@ -352,6 +376,17 @@ async function listTopics(
     output.note('No controller is active. Showing the last known state of the topics.');
     return admin.listTopics({ cached: true });
   }
+}
+
+function printSettings({ output }: CommandContext, settings: readonly SettingInfo[]): void {
+  const hasCaveats = settings.some(({ caveat }) => caveat !== undefined);
+  output.rows(
+    ['setting', 'value', 'source', ...(hasCaveats ? (['caveat'] as const) : [])],
+    settings.map(({ name: setting, value, isDefault, isClusterDefault, caveat }) => {
+      const origin = isClusterDefault ? 'cluster' : 'default';
+      return { setting, value, source: isDefault ? origin : 'topic', default: isDefault, caveat };
+    }),
+  );
 }
 
 function partitionRows(topic: TopicInfo, stats: readonly PartitionStats[]) {

@@ -104,9 +104,21 @@ export const settingColumns: readonly Column<SettingView>[] = [
       </>
     ),
   },
-  { title: 'Value', cell: ({ value }) => <code class="prose">{value || '–'}</code> },
+  {
+    title: 'Value',
+    cell: ({ value, caveat }) => (
+      <>
+        <code class="prose">{value || '–'}</code> {caveat && <Pill tone="warn">{caveat}</Pill>}
+      </>
+    ),
+  },
   {
     title: 'Source',
-    cell: ({ isDefault }) => (isDefault ? <Pill>default</Pill> : <Pill tone="good">custom</Pill>),
+    cell: ({ isDefault, isClusterDefault }) =>
+      isDefault ? (
+        <Pill>{isClusterDefault ? 'cluster default' : 'default'}</Pill>
+      ) : (
+        <Pill tone="good">custom</Pill>
+      ),
   },
 ];

@@ -86,7 +86,7 @@ function CreateTopic() {
         <input name="topic" required autocomplete="off" />
       </Field>
       <Field label="Partitions">
-        <input name="partitions" type="number" min={1} defaultValue="1" required />
+        <input name="partitions" type="number" min={1} placeholder="Cluster default" />
       </Field>
       <Field
         label="Replication factor"

@@ -1,7 +1,13 @@
 /** Decides changes to queues and their settings. Brokers authorize the requests and validate the names. */
 
-import { type MetadataImage, type QueueImage, topicNamed } from '../../../proto/metadata/image.ts';
+import {
+  clusterSetting,
+  type MetadataImage,
+  type QueueImage,
+  topicNamed,
+} from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
+import { deadLetterPrefixSetting } from '../../../proto/model/broker-settings.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import {
   defaultQueueSettings,
@@ -78,7 +84,15 @@ function checkTopics(
       `the queue receives from "${deadLetter}", so its dead letters would be delivered again; choose another topic`,
     );
   const added = topics.filter((name) => !before.topics.includes(name));
-  if (deadLetter !== undefined && deadLetter !== before.deadLetter) added.push(deadLetter);
+  if (deadLetter !== undefined && deadLetter !== before.deadLetter) {
+    const prefix = clusterSetting(image, deadLetterPrefixSetting) ?? '';
+    if (!deadLetter.startsWith(prefix))
+      return invalidEdit(
+        'errors.deadletterqueue.topic.name',
+        `dead-letter topic "${deadLetter}" must start with "${prefix}", the cluster's ${deadLetterPrefixSetting}`,
+      );
+    added.push(deadLetter);
+  }
   for (const name of added) {
     const topic = topicNamed(image, name);
     if (topic === undefined)

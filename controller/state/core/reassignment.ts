@@ -25,6 +25,7 @@ import { countMachines, mayHostReplica } from '../../../proto/metadata/machines.
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import { explicitTopicSetting } from '../../../proto/model/topic-settings.ts';
 import {
   type Decided,
   decided,
@@ -258,8 +259,13 @@ function surplusReplicas(
   return without(ranked, kept.slice(0, Math.max(former.length, minReplicaCount(topic))));
 }
 
-function minReplicaCount({ settings }: TopicImage): number {
-  const { minInsyncReplicas = 1, semiSyncReplicas } = settings;
+/** The fewest replicas that the topic's own settings allow. A default min ISR adapts to any count. */
+function minReplicaCount({ config, settings }: TopicImage): number {
+  const { semiSyncReplicas } = settings;
+  const minInsyncReplicas =
+    explicitTopicSetting(config, 'min.insync.replicas') === undefined
+      ? 1
+      : settings.minInsyncReplicas;
   return Math.max(minInsyncReplicas, semiSyncReplicas === 'majority' ? 1 : semiSyncReplicas);
 }
 

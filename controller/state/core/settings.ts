@@ -7,6 +7,7 @@ import {
   findSetting,
   formatSettingError,
   listItems,
+  normalizeSettings,
   type SettingDefinition,
   validateSetting,
 } from '../../../proto/model/setting.ts';
@@ -20,13 +21,17 @@ export interface SettingEdits {
   readonly lists?: Readonly<Record<'append' | 'subtract', ReadonlyMap<string, string>>> | undefined;
 }
 
-/** Returns the edited settings. The caller validates their values. */
+/** Returns the edited settings, which the caller validates. An unset list starts from `defaults`. */
 export function editSettings(
   current: ReadonlyMap<string, string>,
   { set, reset, resetOthers, lists }: SettingEdits,
   definitions: readonly SettingDefinition[],
+  defaults?: ReadonlyMap<string, string>,
 ): Map<string, string> | Rejection {
-  const config = new Map([...(resetOthers === true ? [] : current), ...set]);
+  const config = new Map([
+    ...(resetOthers === true ? [] : current),
+    ...normalizeSettings(definitions, set),
+  ]);
   for (const name of reset) {
     if (set.has(name)) return invalidEdit(name, `setting ${name} is both set and reset`);
     const setting = findSetting(definitions, name, '');
@@ -41,7 +46,7 @@ export function editSettings(
     if (setting.isList !== true)
       return invalidEdit(name, `cannot append to or subtract from ${name}, which is not a list`);
     const items = new Set([
-      ...listItems(config.get(name) ?? setting.default),
+      ...listItems(config.get(name) ?? defaults?.get(name) ?? setting.default),
       ...listItems(lists?.append.get(name)),
     ]);
     for (const item of listItems(lists?.subtract.get(name))) items.delete(item);
@@ -73,37 +78,4 @@ export function formatSettings(config: Iterable<readonly [string, string]>): str
       ? `${name}=${value.slice(0, maxShownValueLength)}…`
       : `${name}=${value}`,
   ).join(' ');
-}
-
-/** Changes the dynamic settings of one broker, or the defaults of all if `nodeId` is absent. */
-export function decideAlterBroker(
-  image: MetadataImage,
-  request: SettingEdits & { readonly nodeId?: NodeId | undefined },
-): Outcome<undefined> {
-  const { nodeId } = request;
-  if (nodeId !== undefined && !image.brokers.has(nodeId))
-    return rejected('INVALID_REQUEST', `broker ${nodeId} is not registered`, { nodeId });
-  for (const [name, value] of request.set) {
-    const setting = findSetting(brokerSettings, name, value);
-    if ('expected' in setting) {
-      const names = brokerSettings.map((known) => known.name).join(', ');
-      return invalidEdit(
-        name,
-        `cannot change ${name} on a running broker; expected one of ${names}`,
-      );
-    }
-    const error = validateSetting(setting, value);
-    if (error !== undefined) return invalidEdit(name, formatSettingError(error));
-  }
-  const current = image.brokerConfigs.get(nodeId ?? allBrokers) ?? new Map<string, string>();
-  const config = editSettings(current, request, brokerSettings);
-  if ('code' in config) return config;
-  const details = diffSettings(current, config);
-  if (details === undefined) return decided(undefined);
-  const subject = nodeId === undefined ? 'cluster' : `broker ${nodeId}`;
-  return decided(
-    undefined,
-    [record('brokerConfigChanged', { broker: nodeId ?? allBrokers, config })],
-    [{ kind: 'broker-altered', subject, reason: 'admin request', details }],
-  );
 }

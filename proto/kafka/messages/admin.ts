@@ -9,6 +9,7 @@ import {
   int64,
   string,
   struct,
+  uint16,
   uuid,
 } from '../schema.ts';
 
@@ -381,5 +382,55 @@ export const updateFeaturesApi = defineApi({
     errorCode: int16,
     errorMessage: string.nullable(),
     results: array({ feature: string, errorCode: int16, errorMessage: string.nullable() }).until(1),
+  },
+});
+
+const quorumReplicas = array({
+  replicaId: int32,
+  replicaDirectoryId: uuid.since(2),
+  logEndOffset: int64,
+  lastFetchTimestamp: int64.since(1).default(-1),
+  lastCaughtUpTimestamp: int64.since(1).default(-1),
+});
+
+export const describeQuorumApi = defineApi({
+  name: 'DescribeQuorum',
+  key: 55,
+  versions: [0, 2],
+  flexibleFrom: 0,
+  request: { topics: array({ topicName: string, partitions: array({ partitionIndex: int32 }) }) },
+  response: {
+    errorCode: int16,
+    errorMessage: string.nullable().since(2),
+    topics: array({
+      topicName: string,
+      partitions: array({
+        partitionIndex: int32,
+        errorCode: int16,
+        errorMessage: string.nullable().since(2),
+        leaderId: int32,
+        leaderEpoch: int32,
+        highWatermark: int64,
+        currentVoters: quorumReplicas,
+        observers: quorumReplicas,
+      }),
+    }),
+    nodes: array({
+      nodeId: int32,
+      listeners: array({ name: string, host: string, port: uint16 }),
+    }).since(2),
+  },
+});
+
+export const listConfigResourcesApi = defineApi({
+  name: 'ListConfigResources',
+  key: 74,
+  versions: [0, 1],
+  flexibleFrom: 0,
+  request: { resourceTypes: array(int8).since(1) },
+  response: {
+    throttleTimeMs: int32,
+    errorCode: int16,
+    configResources: array({ resourceName: string, resourceType: int8.since(1).default(16) }),
   },
 });

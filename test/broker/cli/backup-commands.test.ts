@@ -84,6 +84,7 @@ async function writeRecords(hw: Client, topic: string): Promise<void> {
 beforeAll(async () => {
   await using lost = await open(original);
   const { hw } = lost;
+  await lost.run('topic defaults -c retention.ms=30d');
   ({ topicId: ordersId } = await hw.admin.createTopic({
     name: 'orders',
     partitions: 1,
@@ -147,6 +148,9 @@ describe('cluster restore', () => {
     expect(await hw.admin.quotas.list()).toMatchObject([{ connections: 5 }]);
     expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'orders' }]);
     expect((await run('topic describe local')).output).toContain('123456789');
+    expect((await run('topic describe orders')).output).toMatch(
+      /retention.ms +2592000000 +cluster/,
+    );
     // The first producers of both clusters would have the same IDs and sequences.
     for (const topic of ['orders', 'prices']) {
       await hw.producer().send({ topic, key: 'new', value: 'new' });
@@ -161,6 +165,25 @@ describe('cluster restore', () => {
       'the remote size is shown',
     );
   });
+});
+
+it("a restore changes neither its topics' inherited settings nor those of existing topics", {
+  tags: 'slow',
+}, async () => {
+  const bucket = await copyOfBucket('defaults');
+  await using cluster = await open(bucket);
+  const { hw, run } = cluster;
+  await hw.admin.createTopic({ name: 'existing' });
+  await hw.admin.alterTopicDefaults({ 'retention.bytes': 1 });
+  expect((await run(`cluster restore --from file://${bucket}`)).output).toContain(
+    'Missing: the topic default retention.ms=2592000000',
+  );
+  const configOf = async (name: string) => (await hw.admin.describeTopic(name)).config;
+  expect(await configOf('orders')).toMatchObject({
+    'retention.ms': 2_592_000_000,
+    'retention.bytes': -1,
+  });
+  expect(await configOf('existing')).toMatchObject({ 'retention.ms': 604_800_000 });
 });
 
 describe('in a cluster that is in use', () => {

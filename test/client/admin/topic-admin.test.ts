@@ -68,7 +68,7 @@ describe('topic settings', () => {
     expectTypeOf<'7d'>().not.toExtend<TopicConfig['retention.ms']>();
     expectTypeOf<'compacted'>().not.toExtend<TopicConfig['cleanup.policy']>();
     expectTypeOf<'all'>().not.toExtend<TopicConfig['semi.sync.replicas']>();
-    expectTypeOf<TopicConfig['preallocate']>().toEqualTypeOf<false | 'false' | undefined>();
+    expectTypeOf<TopicConfig['preallocate']>().toEqualTypeOf<boolean | `${boolean}` | undefined>();
     expectTypeOf<Record<string, string>>().toExtend<TopicConfig>();
   });
 

@@ -36,6 +36,16 @@ describe('dead-lettering', () => {
     return copies;
   }
 
+  it('gives a keyless record a key if the dead-letter topic is compacted', async () => {
+    cluster = new FakeCluster();
+    cluster.createTopic('orders');
+    cluster.createTopic('failed', 1, { 'cleanup.policy': 'compact' });
+    const hw = await cluster.connect();
+    await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));
+    const [letter] = await deadLetters(hw, 1);
+    expect([String(letter?.key), letter?.text()]).toEqual(['orders/0@0', 'v']);
+  });
+
   it('rejects a missing topic before handling any record', async () => {
     const hw = await setUp();
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));

@@ -13,6 +13,38 @@ describe('redriveQueue', () => {
     expect(await run(admin.redriveQueue('mail'))).toEqual({ redriven: 0, skipped: 0 });
   });
 
+  it('returns keyless jobs from a compacted dead-letter topic as they were', async () => {
+    const q = await startQueue();
+    await q.run(
+      q.client.admin.alterTopic('dead', {
+        'cleanup.policy': 'compact',
+        'errors.deadletterqueue.group.enable': true,
+      }),
+    );
+    await q.send('a');
+    const { job, leave } = await q.take();
+    await q.run(job.reject());
+    await leave();
+    await q.drained();
+    const [letter] = await q.read('dead');
+    expect(String(letter?.key)).toBe('jobs/0@0');
+    expect(String(letter?.header('__dlq.errors.delivery.count'))).toBe('1');
+    await q.run(q.client.admin.redriveQueue('mail'));
+    const [, again] = await q.read('jobs');
+    expect([again?.key, again?.text(), again?.headers]).toEqual([null, 'a', []]);
+  });
+
+  it('skips the letters of a queue that does not copy its dead records', async () => {
+    const q = await startQueue({
+      config: { 'errors.deadletterqueue.copy.record.enable': 'False' },
+    });
+    await q.send('secret');
+    await q.run((await q.take()).job.reject());
+    await q.drained();
+    expect((await q.read('dead')).map(({ value }) => value)).toEqual([null]);
+    expect(await q.run(q.client.admin.redriveQueue('mail'))).toEqual({ redriven: 0, skipped: 1 });
+  });
+
   it('sends each dead letter back once, and never to a topic outside the queue', async () => {
     const q = await startQueue();
     const redrive = (options = {}) => q.client.admin.redriveQueue('mail', options);

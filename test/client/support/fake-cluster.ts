@@ -30,7 +30,7 @@ import {
   producerEpoch,
   revision,
 } from '../../../proto/model/offset.ts';
-import { checkMaxTimestamp, checkProducedBatch } from '../../../proto/records/produce-check.ts';
+import { checkProducedBatch, checkTimestamps } from '../../../proto/records/produce-check.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcServer, RpcStream } from '../../../proto/runtime/rpc.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
@@ -504,7 +504,11 @@ class FakeBroker {
         const rules = { maxBatchBytes };
         const checked = checkProducedBatch(bytes, { at: 0, end: bytes.length }, rules);
         if (checked.kind === 'error') throw new HighwaterError(checked.code, checked.reason);
-        const tooFarAhead = checkMaxTimestamp(checked.maxTimestamp, this.clock.wall());
+        const tooFarAhead = checkTimestamps(
+          { ...checked, minTimestamp: Infinity },
+          {},
+          this.clock.wall(),
+        );
         if (tooFarAhead) throw new HighwaterError(tooFarAhead.code, tooFarAhead.reason);
         const { base, last, isDuplicate } = partition.append(bytes, write.expectedOffset);
         const epoch = partition.epoch;

@@ -41,11 +41,56 @@ function anyOf(...patterns: Pattern[]): (mismatch: Mismatch) => boolean {
     );
 }
 
+const badShape = [
+  'INVALID_PARTITIONS',
+  'INVALID_REPLICATION_FACTOR',
+  'INVALID_REPLICA_ASSIGNMENT',
+  'INVALID_REQUEST',
+];
 const commits = ['OffsetCommit', 'TxnOffsetCommit'];
 const notAdded = ['TRANSACTION_ABORTABLE', 'INVALID_TXN_STATE'];
 const fenced = ['PRODUCER_FENCED', 'INVALID_PRODUCER_EPOCH'];
 
 const cluster: Difference[] = [
+  {
+    kafka: 'Node IDs start at 0.',
+    highwater: 'They start at 1.',
+    reason: 'The metadata uses 0 for "all brokers".',
+  },
+  {
+    kafka: 'An admin request with a timeout of 0 does not wait for its outcome.',
+    highwater: 'It waits for up to 30 s.',
+    reason: 'The response can then report the outcome.',
+  },
+  {
+    kafka: 'A reassignment can be given a new target at any time, even on stopped brokers.',
+    highwater:
+      'One that is still adding replicas must be cancelled first, and new replicas must be on running brokers.',
+    reason: 'A reassignment should be able to finish, or to return to where it began.',
+  },
+  {
+    kafka: 'Runs an unclean election on request for any partition without a leader.',
+    highwater: 'Refuses it while a clean one is still possible.',
+    reason:
+      'It could lose records needlessly. [`highwater cluster elect`](../operations/unclean-election.md) previews the loss.',
+  },
+  {
+    kafka: 'A broker can have several log directories.',
+    highwater:
+      'It has one, and reports its total size as −1 and the offset lag of its replicas as 0.',
+    reason: 'Replicas never move between directories.',
+  },
+  {
+    kafka: 'Has several features that can be updated.',
+    highwater: 'Only `highwater.version` can be.',
+    reason: 'One [feature level](../operations/upgrade.md#feature-levels) covers all formats.',
+  },
+  {
+    kafka:
+      '`kafka-metadata-quorum.sh` can add and remove controllers, and shows when a lagging node last caught up.',
+    highwater: 'It can only describe the quorum, and shows −1 for that time.',
+    reason: '`highwater cluster voters` changes the voters.',
+  },
   {
     kafka: 'Has JMX and client telemetry.',
     highwater: 'Has neither.',
@@ -68,6 +113,127 @@ const topics: Difference[] = [
     kafka: 'The default replication factor and `min.insync.replicas` are 1.',
     highwater: 'They are 3 and 2, given three brokers.',
     reason: 'A topic with default settings should survive the loss of a broker.',
+    matches: ({ field, kafka }) =>
+      field.endsWith('.min.insync.replicas.configSource') && kafka === 3,
+  },
+  {
+    kafka: 'Segments have 1 GiB by default.',
+    highwater: 'They have 128 MiB.',
+    reason: 'Retention and compaction work on whole segments, so smaller ones free space sooner.',
+    matches: ({ field, highwater }) =>
+      field.endsWith('.segment.bytes.value') && highwater === '134217728',
+  },
+  {
+    kafka:
+      'Applies `compression.*`, index sizes, `preallocate`, jitter and the delay before deleting files.',
+    highwater:
+      '[Stores and returns them](configuration.md#other-kafka-topic-settings), without any effect.',
+    reason: "They tune Kafka's storage engine. Producers choose the compression.",
+  },
+  {
+    kafka: 'Rolls a segment as often as `segment.ms` says.',
+    highwater: 'Waits at least 100 ms, and 10 ms for each segment that the log has.',
+    reason: 'One topic must not fill a broker with files.',
+  },
+  {
+    kafka:
+      'Accepts a `min.insync.replicas` above the replication factor, and requires fewer replicas.',
+    highwater:
+      'Refuses it on a topic. A cluster-wide default is lowered, and described as lowered.',
+    reason: 'The topic would promise copies that it cannot have.',
+    matches: anyOf({
+      tags: ['min.insync.replicas=2'],
+      kafka: ['NONE'],
+      highwater: ['INVALID_CONFIG'],
+    }),
+    endsSequence: true,
+  },
+  {
+    kafka:
+      'Refuses `segment.bytes` below 1 MiB, `compression.gzip.level=0`, and spaces or empty items in some lists.',
+    highwater:
+      'Accepts segments from 4 KiB and that level, and ignores the spaces and empty items.',
+    reason: 'Kafka 3 accepted small segments, and the rest is harmless.',
+    matches: anyOf({
+      tags: [
+        'segment.bytes=1048575',
+        'compression.gzip.level=0',
+        'cleanup.policy=compact,',
+        'append nothing',
+      ],
+      kafka: ['INVALID_CONFIG'],
+      highwater: ['NONE'],
+    }),
+    endsSequence: true,
+  },
+  {
+    kafka: 'CreatePartitions refuses an empty list of assignments.',
+    highwater: 'It places the new partitions automatically.',
+    reason: 'Some clients send an empty list instead of null.',
+    matches: anyOf({ step: ['CreatePartitions'], tags: ['empty assignment'], highwater: ['NONE'] }),
+    endsSequence: true,
+  },
+  {
+    kafka: 'Deleting an unknown setting succeeds.',
+    highwater: 'It fails with `INVALID_CONFIG`.',
+    reason: 'A misspelled name would leave the real setting in force.',
+    matches: anyOf({ tags: ['delete unknown'], kafka: ['NONE'], highwater: ['INVALID_CONFIG'] }),
+    endsSequence: true,
+  },
+  {
+    kafka:
+      "Of several mistakes in one request, reports a new topic's name before its settings and replicas, and an altered topic's settings before its name.",
+    highwater: 'May report another of the mistakes.',
+    reason:
+      'The broker checks what it can before it asks the controller. The request fails either way.',
+    matches: anyOf(
+      {
+        step: ['CreateTopics'],
+        kafka: ['TOPIC_ALREADY_EXISTS', 'INVALID_TOPIC_EXCEPTION', 'INVALID_CONFIG'],
+        highwater: badShape,
+      },
+      {
+        step: ['CreateTopics'],
+        kafka: ['TOPIC_ALREADY_EXISTS', 'INVALID_TOPIC_EXCEPTION', ...badShape],
+        highwater: ['INVALID_CONFIG'],
+        tags: ['checked by the broker'],
+      },
+      {
+        step: ['CreatePartitions'],
+        kafka: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_PARTITIONS'],
+        highwater: ['INVALID_REPLICA_ASSIGNMENT'],
+      },
+      {
+        step: ['IncrementalAlterConfigs'],
+        tags: ['empty name'],
+        kafka: ['INVALID_CONFIG'],
+        highwater: ['INVALID_REQUEST'],
+      },
+      {
+        step: ['AlterConfigs', 'IncrementalAlterConfigs'],
+        kafka: ['INVALID_CONFIG'],
+        highwater: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_TOPIC_EXCEPTION'],
+      },
+    ),
+  },
+  {
+    kafka:
+      'Defaults such as `log.retention.ms` can differ between brokers, and apply to internal topics.',
+    highwater:
+      'They are [set for the whole cluster](../operations/topic-defaults.md), and internal topics ignore them.',
+    reason: 'Replicas must agree, and a default must not delete committed offsets.',
+  },
+  {
+    kafka:
+      'Tiering can be paused or turned off, with `remote.log.copy.disable` and `remote.log.delete.on.disable`.',
+    highwater: 'A tiered topic refuses to do either.',
+    reason: 'Its older records may be only in the bucket.',
+  },
+  {
+    kafka: 'DeleteRecords refuses compacted topics.',
+    highwater:
+      'It works on them, and waits for open transactions below the offset and for every replica that could become the leader.',
+    reason: 'Records that were reported as deleted must not return after an election.',
   },
 ];
 
@@ -418,6 +584,14 @@ const transactions: Difference[] = [
 ];
 
 const shareGroups: Difference[] = [
+  {
+    kafka:
+      'In 4.4, a dead letter omits its record by default. Its topic must opt in and start with `dlq.`, and can be created automatically.',
+    highwater:
+      'It includes the record by default. Its topic must exist, and needs no opt-in or, by default, prefix.',
+    reason:
+      'A redrive needs the record, and whoever names the topic must be allowed to write to it.',
+  },
   {
     kafka: '`share.isolation.level` defaults to `read_uncommitted`.',
     highwater: 'Share groups always read committed records.',

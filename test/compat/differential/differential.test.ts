@@ -12,10 +12,12 @@ import { consumerGroups } from './families/consumer-groups.ts';
 import { mixedGroups } from './families/mixed-groups.ts';
 import { offsets } from './families/offsets.ts';
 import { shareGroups } from './families/share-groups.ts';
+import { topics } from './families/topics.ts';
 import { transactionFamilies } from './families/transactions.ts';
 import type { Family } from './sequence.ts';
 
 const allFamilies: readonly Family[] = [
+  topics,
   offsets,
   classicGroups,
   consumerGroups,

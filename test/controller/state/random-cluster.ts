@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
+import { decideAlterBroker } from '../../../controller/state/core/brokers/dynamic-settings.ts';
 import { decideHeartbeat } from '../../../controller/state/core/brokers/heartbeat.ts';
 import { decideIntent } from '../../../controller/state/core/brokers/intents.ts';
 import { decideRegistration } from '../../../controller/state/core/brokers/registration.ts';
@@ -117,7 +118,10 @@ export function decideDraw(
         : decideAddPartitions(image, { name, total: c }, a / 8);
     case 6: {
       const set = new Map(a < 6 ? [setting] : []);
-      return decideAlterTopic(image, { name, set, reset: a >= 6 ? [setting[0]] : [] });
+      const edits = { set, reset: a >= 6 ? [setting[0]] : [] };
+      return image.topicIds.has(name)
+        ? decideAlterTopic(image, { ...edits, name })
+        : decideAlterBroker(image, edits, world.maintenance.transfers);
     }
     case 7:
       return decideReassignment(

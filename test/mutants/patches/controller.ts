@@ -92,6 +92,18 @@ export const controllerMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'controller/default-min-isr-skips-partitions',
+    rule: 'B3.19',
+    breaks: 'A new default min ISR leaves the epochs and ELRs of the partitions as they are.',
+    patches: [
+      {
+        file: 'controller/state/core/brokers/dynamic-settings.ts',
+        find: 'records.push(...outcome.records);',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'controller/never-clear-elr',
     rule: 'B3.7',
     breaks: 'The ELR is kept after the ISR has reached min ISR again.',

@@ -21,7 +21,7 @@ describe('topic settings', () => {
       retentionMs: 604_800_000,
       retentionBytes: undefined,
       segmentBytes: 134_217_728,
-      maxMessageBytes: 1_048_576,
+      maxMessageBytes: 1_048_588,
       flush: 'ack',
       semiSyncTimeoutMs: 10_000,
       semiSyncOnTimeout: 'fail',
@@ -34,13 +34,25 @@ describe('topic settings', () => {
     ['retention.ms', '-2', '-1 to'],
     ['flush', 'never', 'one of ack, os'],
     ['min.insync.replicas', '0', '1 to 32'],
-    ['max.message.bytes', '1e6', '1024 to'],
+    ['max.message.bytes', '1e6', '0 to'],
     ['semi.sync.replicas', 'most', 'majority, or 0 to 32'],
     ['retention.m', '1', 'did you mean retention.ms'],
   ])('reject %s=%s and describe the valid values', (name, value, accepted) => {
     const error = validateTopicSetting(name, value);
     expect(error).toBeDefined();
     if (error !== undefined) expect(formatSettingError(error)).toContain(accepted);
+  });
+
+  it('keep all records of a tiered topic whose cleanup.policy is empty', () => {
+    const config = {
+      'cleanup.policy': '',
+      'remote.storage.enable': 'true',
+      'retention.bytes': '1',
+    };
+    expect(readTopicSettings(new Map(Object.entries(config)))).toMatchObject({
+      retentionMs: undefined,
+      retentionBytes: undefined,
+    });
   });
 
   it('cap min.insync.replicas and semi.sync.replicas according to the replica count', () => {

@@ -71,7 +71,7 @@ export const rebalanceInProgress = rejected(
   'the group is rebalancing; rejoin it',
 );
 
-const sessionTimeoutRangeMs = { min: 1_000, max: 1_800_000 };
+export const sessionTimeoutRangeMs = { min: 1_000, max: 1_800_000 };
 const maxProtocols = 32;
 /** Across all members. An assignment rewrites them all, so both together must fit in one batch. */
 export const maxMetadataBytes = 4 * 1024 * 1024;

@@ -1,13 +1,17 @@
-/** DescribeCluster, DescribeTopicPartitions and UpdateFeatures. */
+/** DescribeCluster, DescribeQuorum, DescribeTopicPartitions and UpdateFeatures. */
 
+import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import {
   describeClusterApi,
+  describeQuorumApi,
   describeTopicPartitionsApi,
   updateFeaturesApi,
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
+import { parseHostPort } from '../../../../proto/model/host-port.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
+import type { NodeProgress } from '../../../cluster/controller-gateway.ts';
 import type { PartitionImage } from '../../../cluster/metadata-source.ts';
 import { featureName } from '../api-versions.ts';
 import { clusterError, kafkaError, metadataError } from '../errors.ts';
@@ -21,12 +25,18 @@ type TopicsRequest = RequestOf<typeof describeTopicPartitionsApi>;
 type TopicsResponse = ResponseOf<typeof describeTopicPartitionsApi>;
 
 const brokerEndpoints = 1;
+/** Kafka presents its metadata log as partition 0 of this topic. */
+const metadataTopic = '__cluster_metadata';
 /** Kafka's default for `max.request.partition.size.limit`. */
 const maxPagePartitions = 2000;
 
 export function registerClusterAdmin(router: KafkaRouter, api: BrokerApi): void {
   router.register(describeClusterApi, {
     handle: (context, request) => describeBrokers(api, context, request),
+    fail: clusterError,
+  });
+  router.register(describeQuorumApi, {
+    handle: (context, request) => describeQuorum(api, context, request),
     fail: clusterError,
   });
   router.register(describeTopicPartitionsApi, {
@@ -79,6 +89,53 @@ function describeBrokers(
   };
 }
 
+async function describeQuorum(
+  { admin }: BrokerApi,
+  context: RequestContext,
+  { topics }: RequestOf<typeof describeQuorumApi>,
+): Promise<ResponseOf<typeof describeQuorumApi>> {
+  const { progress, cluster } = await admin.describeQuorum(context);
+  if (progress === undefined)
+    return kafkaError('REQUEST_TIMED_OUT', 'the active controller is changing');
+  const [topic] = topics;
+  const isOnePartition = topics.length === 1 && topic?.partitions.length === 1;
+  if (
+    !isOnePartition ||
+    topic.topicName !== metadataTopic ||
+    topic.partitions[0]?.partitionIndex !== 0
+  ) {
+    const errorCode = kafkaErrors.UNKNOWN_TOPIC_OR_PARTITION;
+    return {
+      topics: topics.map(({ topicName, partitions }) => ({
+        topicName,
+        partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, errorCode })),
+      })),
+    };
+  }
+  // Raft indexes start at 1, so the last index equals Kafka's exclusive end offset.
+  const toReplica = ({ nodeId, storageId, index = -1, contactAtMs = -1 }: NodeProgress) => ({
+    replicaId: nodeId,
+    replicaDirectoryId: storageId,
+    logEndOffset: index,
+    lastFetchTimestamp: contactAtMs,
+    lastCaughtUpTimestamp: index === progress.commitIndex ? contactAtMs : -1,
+  });
+  const partition = {
+    leaderId: progress.leader,
+    leaderEpoch: progress.term,
+    highWatermark: progress.commitIndex,
+    currentVoters: progress.voters.map(toReplica),
+    observers: progress.observers.map(toReplica),
+  };
+  return {
+    topics: [{ topicName: metadataTopic, partitions: [partition] }],
+    nodes: cluster.voters.map(({ nodeId, address }) => ({
+      nodeId,
+      listeners: [{ name: 'CONTROLLER', ...parseHostPort(address) }],
+    })),
+  };
+}
+
 /** Returns one page of partitions, ordered by topic name, and a cursor if more follow. */
 async function describeTopics(
   { routing, admission }: BrokerApi,
@@ -88,6 +145,12 @@ async function describeTopics(
   const cursor = request.cursor ?? { topicName: '', partitionIndex: 0 };
   if (cursor.partitionIndex < 0)
     throw invalidRequest(`invalid cursor partition ${cursor.partitionIndex}`);
+  if (
+    request.cursor !== null &&
+    request.topics.length > 0 &&
+    !request.topics.some(({ name }) => name === cursor.topicName)
+  )
+    throw invalidRequest("the cursor's topic is not among the requested topics");
   const listed = request.topics.length > 0 ? request.topics : routing.listTopics(context);
   const names = [...new Set(listed.map(({ name }) => toKafkaTopicName(name)))]
     .filter((name) => name >= cursor.topicName)

@@ -6,7 +6,8 @@
 
 import type { describeConfigsApi } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
-import { brokerSettings } from '../../../../proto/model/broker-settings.ts';
+import { defaultReplicaCount } from '../../../../proto/metadata/image.ts';
+import { brokerSettings, clusterSettings } from '../../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { groupSettings } from '../../../../proto/model/group-settings.ts';
 import { queueSettings } from '../../../../proto/model/queue-settings.ts';
@@ -16,17 +17,26 @@ import {
   type SettingDescription,
 } from '../../../../proto/model/setting.ts';
 import {
+  brokerSettingName,
+  describeTopicSettings,
+  noDefaults,
+  type TopicConfigSources,
+} from '../../../../proto/model/topic-defaults.ts';
+import {
   acceptedTopicSettings,
+  effectiveMinIsr,
+  readTopicSettings,
   type TopicSettingName,
 } from '../../../../proto/model/topic-settings.ts';
 import type { BrokerConfig } from '../../../api/admin/admin-api.ts';
+import { kafkaBrokerSettings, type ReadOnlySetting } from './broker-settings.ts';
 
 export type ConfigEntry = ElementOf<
   ElementOf<ResponseOf<typeof describeConfigsApi>['results']>['configs']
 > & { readonly name: string };
 
 const sources = { topic: 1, broker: 2, allBrokers: 3, startup: 4, default: 5, group: 8 } as const;
-const configTypes = { boolean: 1, string: 2, int: 3, long: 5, list: 7 } as const;
+const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
 interface Synonym {
   readonly name: string;
@@ -34,56 +44,35 @@ interface Synonym {
   readonly source: number;
 }
 
-/** The broker settings that hold the defaults of topic settings in Kafka. */
-const brokerNames: ReadonlyMap<string, string> = new Map<TopicSettingName, string>([
-  ['cleanup.policy', 'log.cleanup.policy'],
-  ['compression.type', 'compression.type'],
-  ['delete.retention.ms', 'log.cleaner.delete.retention.ms'],
-  ['max.message.bytes', 'message.max.bytes'],
-  ['message.timestamp.type', 'log.message.timestamp.type'],
-  ['min.cleanable.dirty.ratio', 'log.cleaner.min.cleanable.ratio'],
-  ['min.compaction.lag.ms', 'log.cleaner.min.compaction.lag.ms'],
-  ['min.insync.replicas', 'min.insync.replicas'],
-  ['replica.lag.time.max.ms', 'replica.lag.time.max.ms'],
-  ['retention.bytes', 'log.retention.bytes'],
-  ['retention.ms', 'log.retention.ms'],
-  ['segment.bytes', 'log.segment.bytes'],
-  ['segment.ms', 'log.roll.ms'],
-  ['unclean.leader.election.enable', 'unclean.leader.election.enable'],
-]);
+/** Most settings of most topics are inherited, so a response shares those entries, by name and value. */
+const inheritedEntries = new WeakMap<TopicConfigSources['defaults'], Map<string, ConfigEntry>>();
 
-/** Kafka's names for node settings, which are listed in addition to their own. */
-const nodeSettingAliases = new Map([
-  ['auto-create-topics', ['auto.create.topics.enable']],
-  ['data', ['log.dirs']],
-  ['node-id', ['node.id', 'broker.id']],
-  ['rack', ['broker.rack']],
-  ['roles', ['process.roles']],
-  ['session-ms', ['broker.session.timeout.ms']],
-]);
-
-/** Most settings of most topics have their default, so a response shares these entries. */
-const defaultTopicEntries = new Map(
-  acceptedTopicSettings.map((setting) => [setting, topicEntry(setting, undefined)]),
-);
-
-export function topicConfigEntries(topic: {
-  readonly config: ReadonlyMap<string, string>;
-  readonly replicas: number;
-}): ConfigEntry[] {
-  return Array.from(defaultTopicEntries, ([setting, defaultEntry]) => {
-    const value = topic.config.get(setting.name);
-    if (setting.name === 'min.insync.replicas' && topic.replicas === 1)
-      return topicEntry({ ...setting, default: '1' }, value);
-    return value === undefined ? defaultEntry : topicEntry(setting, value);
+export function topicConfigEntries(topic: TopicConfigSources): ConfigEntry[] {
+  const shared = inheritedEntries.get(topic.defaults) ?? new Map<string, ConfigEntry>();
+  inheritedEntries.set(topic.defaults, shared);
+  const described = describeTopicSettings(topic);
+  return acceptedTopicSettings.map((setting, index) => {
+    if (topic.config.has(setting.name)) return topicEntry(setting, topic);
+    const value = described[index]?.value;
+    const key = `${index}=${value}`;
+    const inherited = shared.get(key) ?? {
+      ...topicEntry(setting, topic),
+      value: toKafkaValue(setting, value),
+    };
+    shared.set(key, inherited);
+    return inherited;
   });
 }
 
-function topicEntry(setting: SettingDefinition, value: string | undefined): ConfigEntry {
+function topicEntry(
+  setting: SettingDefinition,
+  { config, defaults }: TopicConfigSources,
+): ConfigEntry {
   const { name } = setting;
   return entry(setting, [
-    { name, value, source: sources.topic },
-    { name: brokerNames.get(name) ?? name, value: setting.default, source: sources.default },
+    { name, value: config.get(name), source: sources.topic },
+    { name: brokerSettingName(name), value: defaults.get(name), source: sources.allBrokers },
+    { name: brokerSettingName(name), value: setting.default, source: sources.default },
   ]);
 }
 
@@ -106,72 +95,68 @@ function groupEntry(setting: SettingDefinition, value: string | undefined): Conf
 }
 
 /** The dynamic settings that have been set for all brokers. */
-export function sharedConfigEntries({ shared }: BrokerConfig): ConfigEntry[] {
-  return dynamicEntries({ own: new Map(), shared }).filter(({ name }) => shared.has(name));
+export function sharedConfigEntries(config: BrokerConfig): ConfigEntry[] {
+  return dynamicEntries({ ...config, own: new Map() }).filter(({ name }) =>
+    config.shared.has(name),
+  );
 }
 
-export function brokerConfigEntries(
-  config: BrokerConfig,
-  replicationFactor: number,
-): ConfigEntry[] {
-  const topicDefaults = topicConfigEntries({
-    config: new Map(),
-    replicas: replicationFactor,
-  }).flatMap((topicDefault) => {
-    const name = brokerNames.get(topicDefault.name);
-    return name === undefined ? [] : [{ ...topicDefault, name, readOnly: true }];
-  });
-  // Debezium, ksqlDB and web consoles read these before they create or delete topics.
-  const builtIn = [
-    {
-      name: 'default.replication.factor',
-      value: String(replicationFactor),
-      description: 'Replicas of a topic that is created without a replication factor.',
-    },
-    {
-      name: 'num.partitions',
-      value: '1',
-      description: 'Partitions of a topic that is created without a count.',
-    },
-    { name: 'delete.topic.enable', value: 'true', description: 'Topics can be deleted.' },
-  ].map((setting) => ({ ...setting, isDefault: true }));
-  const startup = config.settings.flatMap((setting) => [
-    setting,
-    ...(nodeSettingAliases.get(setting.name) ?? []).map((name) => ({ ...setting, name })),
+/** A broker's settings. Start-up settings are listed under Kafka's names as well as their own. */
+export function brokerConfigEntries(config: BrokerConfig): ConfigEntry[] {
+  const readOnly = [...config.settings, ...kafkaBrokerSettings(config)].map(readOnlyEntry);
+  // `listeners` exists in both, and tools expect Kafka's syntax.
+  const byName = new Map(readOnly.map((setting) => [setting.name, setting]));
+  return [...dynamicEntries(config), ...byName.values()];
+}
+
+function dynamicEntries({ own, shared, image }: BrokerConfig): ConfigEntry[] {
+  const replicas = defaultReplicaCount(image, true);
+  // Tools copy these into new topics, so they must suit a small cluster.
+  const builtIn = new Map([
+    ['default.replication.factor', replicas],
+    ['min.insync.replicas', effectiveMinIsr(readTopicSettings(noDefaults), replicas)],
   ]);
-  return [
-    ...dynamicEntries(config),
-    ...topicDefaults,
-    ...[...builtIn, ...startup].map(readOnlyEntry),
-  ];
-}
-
-function dynamicEntries({ own, shared }: Pick<BrokerConfig, 'own' | 'shared'>): ConfigEntry[] {
-  return brokerSettings.map((setting) => {
+  return clusterSettings.map((setting) => {
     const { name } = setting;
     return entry(setting, [
       { name, value: own.get(name), source: sources.broker },
       { name, value: shared.get(name), source: sources.allBrokers },
-      { name, value: setting.default, source: sources.default },
+      { name, value: builtIn.get(name)?.toString() ?? setting.default, source: sources.default },
     ]);
   });
 }
 
-function readOnlyEntry({ name, value, isDefault, description }: SettingDescription): ConfigEntry {
+function readOnlyEntry({
+  name,
+  value,
+  isDefault,
+  description,
+  type = 'string',
+}: ReadOnlySetting): ConfigEntry {
   const source = isDefault ? sources.default : sources.startup;
   return {
     name,
     value,
     readOnly: true,
     configSource: source,
-    synonyms: [{ name, value, source }],
-    configType: configTypes.string,
+    synonyms: value === null ? [] : [{ name, value, source }],
+    configType: configTypes[type],
     documentation: description,
   };
 }
 
+/** Writes a ratio as Java writes a double, such as `1.0` and `1.0E-5`. Tools compare the text. */
+function toKafkaValue({ type }: SettingDefinition, value: string | undefined): string | undefined {
+  if (type.kind !== 'ratio' || value === undefined) return value;
+  const ratio = Number(value);
+  const text = ratio > 0 && ratio < 0.001 ? ratio.toExponential().toUpperCase() : String(ratio);
+  return text.replace(/^\d(?!\.)/, '$&.0');
+}
+
 function entry(setting: SettingDefinition, candidates: readonly Synonym[]): ConfigEntry {
-  const synonyms = candidates.filter(({ value }) => value !== undefined);
+  const synonyms = candidates
+    .filter(({ value }) => value !== undefined)
+    .map((synonym) => ({ ...synonym, value: toKafkaValue(setting, synonym.value) }));
   return {
     name: setting.name,
     value: synonyms[0]?.value,
@@ -185,10 +170,11 @@ function entry(setting: SettingDefinition, candidates: readonly Synonym[]): Conf
 function configType({ type, isList }: SettingDefinition): number {
   if (isList === true) return configTypes.list;
   if (type.kind === 'integer') return type.max < 2 ** 31 ? configTypes.int : configTypes.long;
+  if (type.kind === 'ratio') return configTypes.double;
   return type.kind === 'boolean' ? configTypes.boolean : configTypes.string;
 }
 
-/** Converts the settings of a request. Kafka allows spaces around values and list items. */
+/** Converts the settings of a request. Kafka allows spaces around values. */
 export function decodeSettings(
   configs: readonly { readonly name: string; readonly value: string | null }[],
 ): Map<string, string> {
@@ -196,10 +182,7 @@ export function decodeSettings(
     configs.map(({ name, value }) => {
       if (value === null)
         throw new HighwaterError('INVALID_CONFIG', `setting ${name} has no value`);
-      const isList = acceptedTopicSettings.some(
-        (setting) => setting.name === name && setting.isList === true,
-      );
-      return [name, isList ? listItems(value).join(',') : value.trim()];
+      return [name, value.trim()];
     }),
   );
 }

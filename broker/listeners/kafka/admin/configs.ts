@@ -1,19 +1,24 @@
-/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. */
+/** ListConfigResources, DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. */
 
 import {
   alterConfigsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
+import { isTopicName, topicNameExpected } from '../../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { groupBy } from '../../../../proto/model/group-by.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
+import { invariant } from '../../../../proto/model/invariant.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
+import { quoteName } from '../../../api/hosted-partitions.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import type { SettingChanges } from '../../../cluster/controller-gateway.ts';
 import { clusterError, type ErrorMapping, topicError } from '../errors.ts';
-import { toTopicRef } from '../partitions.ts';
-import type { KafkaRouter } from '../router.ts';
+import { toKafkaTopicName, toTopicRef } from '../partitions.ts';
+import type { KafkaContext, KafkaRouter } from '../router.ts';
 import { decodeLoggerChanges, loggerEntries, requireBroker } from './broker-logger.ts';
 import {
   brokerConfigEntries,
@@ -32,6 +37,7 @@ interface ConfigResource {
 
 /** The settings of one type of resource. */
 interface Configurable {
+  readonly namedAfter: 'topics' | 'brokers' | 'groups';
   describe(
     api: BrokerApi,
     context: RequestContext,
@@ -47,19 +53,26 @@ interface Configurable {
 }
 
 const topics: Configurable = {
+  namedAfter: 'topics',
   describe: async ({ admin }, context, name) =>
-    topicConfigEntries(await admin.topicConfig(context, toTopicRef(name).topic)),
-  alter: ({ admin }, context, name, changes) =>
-    admin.apply(context, 'alterTopic', { ...changes, name: toTopicRef(name).topic }),
+    topicConfigEntries(await admin.topicConfig(context, parseTopic(name))),
+  alter: ({ admin }, context, name, changes) => {
+    if (name === '')
+      throw invalidRequest(
+        'the topic name is empty; defaults for topics are settings of all brokers',
+      );
+    return admin.apply(context, 'alterTopic', { ...changes, name: parseTopic(name) });
+  },
   toError: topicError,
 };
 
 const brokers: Configurable = {
+  namedAfter: 'brokers',
   describe: ({ admin }, context, name) => {
     const config = admin.brokerConfig(context);
     const node = parseBroker(name);
     if (node === undefined) return sharedConfigEntries(config);
-    if (node === config.nodeId) return brokerConfigEntries(config, admin.defaultReplicationFactor);
+    if (node === config.nodeId) return brokerConfigEntries(config);
     throw invalidRequest(
       `this is broker ${config.nodeId}; ask broker ${node} for its own settings`,
     );
@@ -70,12 +83,14 @@ const brokers: Configurable = {
 };
 
 const groups: Configurable = {
+  namedAfter: 'groups',
   describe: describeGroupConfig,
   alter: alterGroupConfig,
   toError: clusterError,
 };
 
 const loggers: Configurable = {
+  namedAfter: 'brokers',
   describe: async ({ nodes }, context, name) =>
     loggerEntries(await nodes.logLevel(context, requireBroker(parseBroker(name)))),
   alter: ({ nodes }, context, name, changes) =>
@@ -93,6 +108,9 @@ const resourceTypes = new Map([
   [32, groups],
 ]);
 
+/** Highwater has no client telemetry, so there are no resources of this type. */
+const clientMetricsType = 16;
+
 const operations = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
 export function registerConfigAdmin(router: KafkaRouter, api: BrokerApi): void {
@@ -104,6 +122,34 @@ export function registerConfigAdmin(router: KafkaRouter, api: BrokerApi): void {
   });
   router.register(alterConfigsApi, alterHandler(api, replaceAll));
   router.register(incrementalAlterConfigsApi, alterHandler(api, decodeOperations));
+  router.register(listConfigResourcesApi, {
+    handle: (context, request) => listResources(api, context, request),
+    fail: clusterError,
+  });
+}
+
+async function listResources(
+  { admin }: BrokerApi,
+  context: KafkaContext,
+  request: RequestOf<typeof listConfigResourcesApi>,
+): Promise<ResponseOf<typeof listConfigResourcesApi>> {
+  const names = await admin.configurableNames(context);
+  // Version 0 lists only client metrics.
+  if (context.version === 0) return {};
+  const wanted = new Set(
+    request.resourceTypes.length > 0 ? request.resourceTypes : resourceTypes.keys(),
+  );
+  wanted.delete(clientMetricsType);
+  const configResources = [...wanted].flatMap((resourceType) => {
+    const kind = resourceTypes.get(resourceType)?.namedAfter;
+    if (kind === undefined)
+      throw new HighwaterError('UNSUPPORTED_VERSION', `unknown resource type ${resourceType}`);
+    return names[kind].map((name) => ({
+      resourceType,
+      resourceName: kind === 'topics' ? toKafkaTopicName(name) : name,
+    }));
+  });
+  return { configResources };
 }
 
 async function describeConfigs(
@@ -122,7 +168,7 @@ async function describeConfigs(
     trimmed.set(entry, result);
     return result;
   };
-  const results = await runItems(context, resources, {
+  const results = await runItems(context, mergeRepeated(resources), {
     nameOf,
     run: async ({
       resourceType,
@@ -137,6 +183,19 @@ async function describeConfigs(
     fail,
   });
   return { results };
+}
+
+/** Combines the requests for one resource, because each repetition would enlarge the response. */
+function mergeRepeated(resources: RequestOf<typeof describeConfigsApi>['resources']) {
+  return Array.from(groupBy(resources, nameOf).values(), (repeated) => {
+    const [first] = repeated;
+    invariant(first !== undefined, 'a group has at least one item');
+    const keys = repeated.map(({ configurationKeys }) => configurationKeys ?? []);
+    return {
+      ...first,
+      configurationKeys: keys.some(({ length }) => length === 0) ? [] : keys.flat(),
+    };
+  });
 }
 
 function alterHandler<Configs>(api: BrokerApi, decode: (configs: Configs) => SettingChanges) {
@@ -167,17 +226,20 @@ function alterHandler<Configs>(api: BrokerApi, decode: (configs: Configs) => Set
 function replaceAll(
   configs: ElementOf<RequestOf<typeof alterConfigsApi>['resources']>['configs'],
 ): SettingChanges {
-  return { set: decodeSettings(configs), reset: [], resetOthers: true };
+  const sets = configs.map((config) => ({ ...config, configOperation: operations.set }));
+  return { ...decodeOperations(sets), resetOthers: true };
 }
 
 function decodeOperations(
   configs: ElementOf<RequestOf<typeof incrementalAlterConfigsApi>['resources']>['configs'],
 ): SettingChanges {
   const names = new Set<string>();
-  for (const { name, configOperation } of configs) {
+  for (const { name, value, configOperation } of configs) {
     if (names.has(name)) throw invalidRequest(`the request changes ${name} more than once`);
     if (configOperation < operations.set || configOperation > operations.subtract)
       throw invalidRequest(`unknown operation ${configOperation} on ${name}`);
+    if (value === null && configOperation !== operations.delete)
+      throw invalidRequest(`setting ${name} has no value`);
     names.add(name);
   }
   const select = (operation: number) =>
@@ -196,6 +258,14 @@ function configurable(resourceType: number): Configurable {
   if (found === undefined)
     throw invalidRequest(`resources of type ${resourceType} have no settings in Highwater`);
   return found;
+}
+
+function parseTopic(name: string): string {
+  if (isTopicName(name)) return toTopicRef(name).topic;
+  throw new HighwaterError(
+    'INVALID_TOPIC',
+    `invalid topic name ${quoteName(name)}; expected ${topicNameExpected}`,
+  );
 }
 
 /** An empty name stands for all brokers. */

@@ -16,6 +16,8 @@ import {
 import { type ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { normalizeSettings } from '../../../../proto/model/setting.ts';
+import { acceptedTopicSettings } from '../../../../proto/model/topic-settings.ts';
 import type { AdminApi } from '../../../api/admin/admin-api.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
@@ -101,14 +103,21 @@ async function createTopic(
   validateOnly: boolean,
 ): Promise<CreatedTopic> {
   const { name } = topic;
+  if (
+    topic.assignments.length > 0 &&
+    (topic.numPartitions !== unspecified || topic.replicationFactor !== unspecified)
+  )
+    throw invalidRequest(
+      'with an assignment, the partition count and replication factor must be -1',
+    );
   const assignment = decodeAssignment(topic.assignments);
-  const partitions = decodeCount(topic.numPartitions, 'INVALID_PARTITIONS', 'partition count');
   const replicationFactor = decodeCount(
     topic.replicationFactor,
     'INVALID_REPLICATION_FACTOR',
     'replication factor',
   );
-  const config = decodeSettings(topic.configs);
+  const partitions = decodeCount(topic.numPartitions, 'INVALID_PARTITIONS', 'partition count');
+  const config = normalizeSettings(acceptedTopicSettings, decodeSettings(topic.configs));
   const created = await admin.apply(context, 'createTopic', {
     name,
     partitions,
@@ -120,13 +129,13 @@ async function createTopic(
   const result = { name, topicId: validateOnly ? zeroUuid : created.topicId };
   if (!admission.allows(context, 'describe-configs', { kind: 'topic', name }))
     return { ...result, topicConfigErrorCode: kafkaErrors.TOPIC_AUTHORIZATION_FAILED };
-  const replicas =
-    assignment[0]?.replicas.length ?? (replicationFactor || admin.defaultReplicationFactor);
+  const { newTopic } = admin;
+  const replicas = assignment[0]?.replicas.length ?? (replicationFactor || newTopic.replicas);
   return {
     ...result,
-    numPartitions: assignment.length || partitions || 1,
+    numPartitions: assignment.length || partitions || newTopic.partitions,
     replicationFactor: replicas,
-    configs: topicConfigEntries({ config, replicas }),
+    configs: topicConfigEntries({ config, defaults: newTopic.defaults, replicas }),
   };
 }
 

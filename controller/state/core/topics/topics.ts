@@ -6,15 +6,22 @@ import {
   targetReplicas,
 } from '../../../../proto/metadata/eligibility.ts';
 import {
+  defaultPartitionCount,
   defaultReplicaCount,
+  defaultsFor,
   type MetadataImage,
   remainingMachineCount,
   type TopicImage,
 } from '../../../../proto/metadata/image.ts';
 import { recoveryEpochFloor } from '../../../../proto/metadata/quorum-recovery.ts';
-import { type PartitionState, record } from '../../../../proto/metadata/records.ts';
+import {
+  type MetadataRecord,
+  type PartitionState,
+  record,
+} from '../../../../proto/metadata/records.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { normalizeSettings } from '../../../../proto/model/setting.ts';
 import {
   acceptedTopicSettings,
   readTopicSettings,
@@ -38,6 +45,7 @@ import {
   validateAssignment,
   validateCapacity,
   validateConfig,
+  validateLimits,
   validatePartitionCount,
   validateReplicationFactor,
   validateTopicName,
@@ -45,9 +53,9 @@ import {
 
 export interface CreateTopic {
   readonly name: string;
-  /** Defaults to the length of `assignment`, or 1. */
+  /** Defaults to the length of `assignment`, or `defaultPartitionCount`. */
   readonly partitions: number | undefined;
-  /** Defaults to 3, or to the number of machines if that is lower. */
+  /** Defaults to `defaultReplicaCount`. */
   readonly replicationFactor: number | undefined;
   readonly config: ReadonlyMap<string, string>;
   /** The replicas of each partition, or empty for automatic placement. */
@@ -70,7 +78,8 @@ export function decideCreateTopic(
   { topicId: newId, random }: TopicRandomness,
   full?: ReadonlySet<NodeId>,
 ): Outcome<{ readonly topicId: TopicId }> {
-  const { name, config, isInternal, takeover } = request;
+  const { name, isInternal, takeover } = request;
+  const config = normalizeSettings(acceptedTopicSettings, request.config);
   const topicId = takeover?.topicId ?? newId;
   // Check the name first, so that an existing topic gives TOPIC_EXISTS even if brokers are down.
   const badName = validateTopicName(image, name, isInternal);
@@ -79,9 +88,9 @@ export function decideCreateTopic(
   if ('code' in shape) return shape;
   // Internal topics are exempt, so that consumer groups work in a cluster at its limits.
   const tooMany = isInternal ? undefined : validateCapacity(image, sizeOf(shape));
-  const rejection = validateConfig(config, shape) ?? tooMany;
+  const settings = readTopicSettings(config, defaultsFor(image, request));
+  const rejection = validateConfig(config, shape) ?? validateLimits({ name, settings }) ?? tooMany;
   if (rejection !== undefined) return rejection;
-  const settings = readTopicSettings(config);
   const preparation = takeover === undefined ? [] : prepareTakeover(image, takeover, settings);
   if ('code' in preparation) return preparation;
   if (request.validateOnly) return decided({ topicId });
@@ -241,8 +250,9 @@ function resolveShape(image: MetadataImage, request: CreateTopic): Shape | Rejec
       `the request specifies replication factor ${request.replicationFactor}, but the assignment has ${first.length} replicas per partition`,
     );
   }
-  const partitions = request.partitions ?? 1;
-  const replicationFactor = request.replicationFactor ?? defaultReplicaCount(image);
+  const partitions = request.partitions ?? defaultPartitionCount(image);
+  const replicationFactor =
+    request.replicationFactor ?? defaultReplicaCount(image, request.isInternal);
   const rejection =
     validatePartitionCount(partitions, 1) ?? validateReplicationFactor(image, replicationFactor);
   return rejection ?? { partitions, replicationFactor };
@@ -307,7 +317,8 @@ export function decideAlterTopic(
 ): Outcome<undefined> {
   const topic = findAlterableTopic(image, request.name);
   if ('code' in topic) return topic;
-  const config = editSettings(topic.config, request, acceptedTopicSettings);
+  const defaults = defaultsFor(image, topic);
+  const config = editSettings(topic.config, request, acceptedTopicSettings, defaults);
   if ('code' in config) return config;
   // Keep settings written by a newer version without validating them. They have no effect here.
   const toValidate = [...config].filter(
@@ -322,18 +333,39 @@ export function decideAlterTopic(
   if (rejection !== undefined) return rejection;
   const details = diffSettings(topic.config, config);
   if (details === undefined) return decided(undefined);
-  const { topicId } = topic;
-  const settings = readTopicSettings(config);
+  const altered = { ...topic, config, settings: readTopicSettings(config, defaults) };
+  const partitions = decideSettingsChange(image, topic, altered, avoided);
+  if (partitions.kind === 'rejected') return partitions;
+  return decided(
+    undefined,
+    [record('topicConfigChanged', { topicId: topic.topicId, config }), ...partitions.records],
+    [
+      { kind: 'topic-altered', subject: request.name, reason: 'admin request', details },
+      ...partitions.events,
+    ],
+  );
+}
+
+/**
+ * Checks a change to a topic's effective settings, whether its own or inherited, and returns the
+ * changes to its partitions that must be committed with it.
+ */
+export function decideSettingsChange(
+  image: MetadataImage,
+  topic: TopicImage,
+  altered: TopicImage,
+  avoided: AvoidedBrokers,
+): Outcome<undefined> {
+  const { topicId, settings } = altered;
+  const rejection = validateLimits(altered);
+  if (rejection !== undefined) return rejection;
   if (topic.settings.isTiered && !settings.isTiered)
     return rejected(
       'INVALID_CONFIG',
       `topic "${topic.name}" must keep remote.storage.enable=true and cleanup.policy=delete, because its older records may be only in remote storage; copy it to a new topic instead`,
     );
-  const records = [record('topicConfigChanged', { topicId, config })];
-  const events: EventDraft[] = [
-    { kind: 'topic-altered', subject: request.name, reason: 'admin request', details },
-  ];
-  const altered = { ...topic, settings };
+  const records: MetadataRecord[] = [];
+  const events: EventDraft[] = [];
   for (const partition of applyMinIsrChange(topic, altered)) {
     // A reassignment may have been blocked by the old min ISR, and no proposal may come to resume
     // it.

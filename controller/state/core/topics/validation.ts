@@ -5,6 +5,7 @@
 import {
   type MetadataImage,
   remainingMachineCount,
+  type TopicImage,
   topicByNormalizedName,
 } from '../../../../proto/metadata/image.ts';
 import { findNeighbor } from '../../../../proto/metadata/machines.ts';
@@ -18,7 +19,7 @@ import { limits } from '../../../../proto/model/limits.ts';
 import { formatSettingError } from '../../../../proto/model/setting.ts';
 import {
   explicitTopicSetting,
-  findRetentionConflict,
+  findLimitConflict,
   findSettingConflict,
   readTopicSettings,
   validateTopicSetting,
@@ -183,7 +184,7 @@ export function validateConfig(
       'INVALID_CONFIG',
       `the settings take ${bytes} bytes; expected at most ${maxBytes}`,
     );
-  const conflict = findSettingConflict(config) ?? findRetentionConflict(readTopicSettings(config));
+  const conflict = findSettingConflict(config);
   if (conflict !== undefined) return rejected('INVALID_CONFIG', conflict);
   for (const name of ['min.insync.replicas', 'semi.sync.replicas'] as const) {
     const value = explicitTopicSetting(config, name);
@@ -193,6 +194,17 @@ export function validateConfig(
     return invalidConfig(name, value, text);
   }
   return undefined;
+}
+
+/** Rejects limits that contradict each other once the cluster's defaults are applied. */
+export function validateLimits({
+  name,
+  settings,
+}: Pick<TopicImage, 'name' | 'settings'>): Rejection | undefined {
+  const conflict = findLimitConflict(settings);
+  return conflict === undefined
+    ? undefined
+    : rejected('INVALID_CONFIG', `in topic "${name}", ${conflict}`);
 }
 
 function invalidConfig(name: string, value: string, text: string): Rejection {

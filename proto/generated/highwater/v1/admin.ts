@@ -19,8 +19,9 @@ export const RepairState = {
 export interface CreateTopicRequest {
   readonly requestId: string;
   readonly name: string;
+  /** 0 means the cluster's `num.partitions`. */
   readonly partitions: number;
-  /** 0 means 3, or the number of machines if that is lower. */
+  /** 0 means the cluster's `default.replication.factor`. */
   readonly replicationFactor: number;
   readonly config: ReadonlyMap<string, string>;
   /** The replicas of each partition. Use instead of `partitions` and `replication_factor`. */
@@ -727,6 +728,10 @@ export interface Setting {
   readonly isDefault: boolean;
   /** A human-readable description of the setting. */
   readonly description: string;
+  /** The default is one that was set for the whole cluster. */
+  readonly isClusterDefault?: boolean | undefined;
+  /** How the effect differs from the value: "not applied", or "effective value" and a number. */
+  readonly caveat?: string | undefined;
 }
 
 export const Setting = {
@@ -735,6 +740,8 @@ export const Setting = {
     if (message.value.length > 0) writer.uint32(18).string(message.value);
     if (message.isDefault) writer.uint32(24).bool(message.isDefault);
     if (message.description.length > 0) writer.uint32(34).string(message.description);
+    if (message.isClusterDefault !== undefined) writer.uint32(40).bool(message.isClusterDefault);
+    if (message.caveat !== undefined) writer.uint32(50).string(message.caveat);
     return writer;
   },
   encode(message: Setting): readonly Uint8Array[] {
@@ -745,6 +752,8 @@ export const Setting = {
     let value_: string = '';
     let isDefault_: boolean = false;
     let description_: string = '';
+    let isClusterDefault_: boolean | undefined = undefined;
+    let caveat_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -752,14 +761,70 @@ export const Setting = {
         case 18: value_ = countValue(reader.string()); break;
         case 24: isDefault_ = reader.bool(); break;
         case 34: description_ = countValue(reader.string()); break;
+        case 40: isClusterDefault_ = reader.bool(); break;
+        case 50: caveat_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, value: value_, isDefault: isDefault_, description: description_ };
+    return { name: name_, value: value_, isDefault: isDefault_, description: description_, isClusterDefault: isClusterDefault_, caveat: caveat_ };
   },
   decode(bytes: Uint8Array): Setting {
     return decodeMessage('Setting', bytes, (reader) => Setting.read(reader, reader.len));
+  },
+};
+
+export interface DescribeTopicDefaultsRequest {
+}
+
+export const DescribeTopicDefaultsRequest = {
+  write(message: DescribeTopicDefaultsRequest, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: DescribeTopicDefaultsRequest): readonly Uint8Array[] {
+    return [DescribeTopicDefaultsRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeTopicDefaultsRequest {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): DescribeTopicDefaultsRequest {
+    return decodeMessage('DescribeTopicDefaultsRequest', bytes, (reader) => DescribeTopicDefaultsRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeTopicDefaultsResponse {
+  readonly settings: readonly Setting[];
+}
+
+export const DescribeTopicDefaultsResponse = {
+  write(message: DescribeTopicDefaultsResponse, writer: Writer): Writer {
+    for (const item of message.settings) Setting.write(item, writer.uint32(10).fork()).ldelim();
+    return writer;
+  },
+  encode(message: DescribeTopicDefaultsResponse): readonly Uint8Array[] {
+    return [DescribeTopicDefaultsResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeTopicDefaultsResponse {
+    const settings_: Setting[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(settings_.length, 'settings'); settings_.push(Setting.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { settings: settings_ };
+  },
+  decode(bytes: Uint8Array): DescribeTopicDefaultsResponse {
+    return decodeMessage('DescribeTopicDefaultsResponse', bytes, (reader) => DescribeTopicDefaultsResponse.read(reader, reader.len));
   },
 };
 
@@ -2766,7 +2831,10 @@ export const adminService = {
   describeBroker: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeBroker', request: DescribeBrokerRequest, response: DescribeBrokerResponse } satisfies UnaryMethod<DescribeBrokerRequest, DescribeBrokerResponse>,
   /** Returns the offsets, sizes and traffic of the responding broker's replicas. Reads only memory. */
   describeLogs: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeLogs', request: DescribeLogsRequest, response: DescribeLogsResponse } satisfies UnaryMethod<DescribeLogsRequest, DescribeLogsResponse>,
-  /** Changes the broker settings that take effect without a restart. */
+  /** Returns the cluster-wide defaults for topics, under the names that topics use. */
+  describeTopicDefaults: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopicDefaults', request: DescribeTopicDefaultsRequest, response: DescribeTopicDefaultsResponse } satisfies UnaryMethod<DescribeTopicDefaultsRequest, DescribeTopicDefaultsResponse>,
+  /** Changes the broker settings that take effect without a restart. Those of all brokers include the
+   * defaults for topics, under Kafka's broker names, such as `log.retention.ms`. */
   alterBroker: { kind: 'unary', path: '/highwater.v1.AdminService/AlterBroker', request: AlterBrokerRequest, response: AlterBrokerResponse } satisfies UnaryMethod<AlterBrokerRequest, AlterBrokerResponse>,
   /** Returns what one node knows about itself. The broker relays the call to it. Needs no quorum. */
   describeNode: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeNode', request: DescribeNodeRequest, response: DescribeNodeResponse } satisfies UnaryMethod<DescribeNodeRequest, DescribeNodeResponse>,

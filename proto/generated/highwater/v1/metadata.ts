@@ -233,8 +233,10 @@ export interface Topic {
   readonly internal: boolean;
   /** All partitions in a snapshot. In a delta, only those that changed. */
   readonly partitions: readonly Partition[];
-  /** Settings that differ from the defaults. */
+  /** The topic's own settings. */
   readonly config: ReadonlyMap<string, string>;
+  /** Absent unless the topic follows defaults that were set for the whole cluster. */
+  readonly defaults?: ClusterDefaults | undefined;
 }
 
 export const Topic = {
@@ -244,6 +246,7 @@ export const Topic = {
     if (message.internal) writer.uint32(24).bool(message.internal);
     for (const item of message.partitions) Partition.write(item, writer.uint32(34).fork()).ldelim();
     for (const [key, value] of message.config) { writer.uint32(42).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    if (message.defaults !== undefined) ClusterDefaults.write(message.defaults, writer.uint32(50).fork()).ldelim();
     return writer;
   },
   encode(message: Topic): readonly Uint8Array[] {
@@ -255,6 +258,7 @@ export const Topic = {
     let internal_: boolean = false;
     const partitions_: Partition[] = [];
     const config_: Map<string, string> = new Map();
+    let defaults_: ClusterDefaults | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -272,14 +276,54 @@ export const Topic = {
           }
           checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
         }
+        case 50: defaults_ = ClusterDefaults.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, name: name_, internal: internal_, partitions: partitions_, config: config_ };
+    return { topicId: topicId_, name: name_, internal: internal_, partitions: partitions_, config: config_, defaults: defaults_ };
   },
   decode(bytes: Uint8Array): Topic {
     return decodeMessage('Topic', bytes, (reader) => Topic.read(reader, reader.len));
+  },
+};
+
+export interface ClusterDefaults {
+  /** Each applies unless the topic has its own setting of that name. */
+  readonly config: ReadonlyMap<string, string>;
+}
+
+export const ClusterDefaults = {
+  write(message: ClusterDefaults, writer: Writer): Writer {
+    for (const [key, value] of message.config) { writer.uint32(10).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    return writer;
+  },
+  encode(message: ClusterDefaults): readonly Uint8Array[] {
+    return [ClusterDefaults.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ClusterDefaults {
+    const config_: Map<string, string> = new Map();
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: {
+          checkListLimit(config_.size, 'config'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
+        }
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { config: config_ };
+  },
+  decode(bytes: Uint8Array): ClusterDefaults {
+    return decodeMessage('ClusterDefaults', bytes, (reader) => ClusterDefaults.read(reader, reader.len));
   },
 };
 

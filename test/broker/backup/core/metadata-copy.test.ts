@@ -12,6 +12,7 @@ const orders = {
   partitions: 1,
   replicationFactor: 1,
   config: new Map<string, string>(),
+  defaults: new Map<string, string>(),
   isLost: false,
 };
 const hourMs = 3_600_000;

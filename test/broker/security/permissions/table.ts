@@ -26,9 +26,11 @@ import {
   describeClusterApi,
   describeConfigsApi,
   describeLogDirsApi,
+  describeQuorumApi,
   describeTopicPartitionsApi,
   electLeadersApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
   listPartitionReassignmentsApi,
   updateFeaturesApi,
 } from '../../../../proto/kafka/messages/admin.ts';
@@ -348,6 +350,7 @@ const grpcRows = [
   grpc(adminService.describeTopic, { name: 'orders' }, 'describe topic orders'),
   grpc(adminService.describeCluster, {}, 'describe cluster'),
   grpc(adminService.describeQuorum, {}, 'describe cluster'),
+  grpc(adminService.describeTopicDefaults, {}, 'describe cluster'),
   grpc(adminService.describeBroker, {}, 'describe-configs cluster'),
   grpc(adminService.describeLogs, {}, 'describe cluster'),
   grpc(adminService.describeLogs, orders, 'describe topic orders'),
@@ -568,6 +571,11 @@ const kafkaRows = [
   kafka(alterPartitionReassignmentsApi, 0, { topics: absentTopics }, 'alter cluster'),
   kafka(listPartitionReassignmentsApi, 0, { topics: null }, 'describe cluster'),
   kafka(describeClusterApi, 1, {}),
+  kafka(describeQuorumApi, 2, {}, 'describe cluster'),
+  listing(
+    'orders',
+    kafka(listConfigResourcesApi, 1, {}, 'describe-configs cluster', 'describe topic orders'),
+  ),
   kafka(
     updateFeaturesApi,
     1,

@@ -19,6 +19,16 @@ describe('shouldRoll', () => {
     expect(shouldRoll(settings, { ...active, firstWriteMs: undefined }, late)).toBe(false);
   });
 
+  it('rolls by age less often as a log gains segments', () => {
+    const settings = { segmentBytes: 100, segmentMs: 100 };
+    const active = { bytes: 1, firstWriteMs: 0, firstTimestamp: -1 };
+    const next = { bytes: 1, timestamp: -1, nowMs: 5_000 };
+    expect([500, 501].map((count) => shouldRoll(settings, active, next, count))).toEqual([
+      true,
+      false,
+    ]);
+  });
+
   it('uses record timestamps for the age until the first write after loading', () => {
     const settings = { segmentBytes: 100, segmentMs: 1000 };
     const active = { bytes: 1, firstWriteMs: undefined, firstTimestamp: 50 };

@@ -99,6 +99,13 @@ describe('ProducerState', () => {
     expect(state.check(sent(5, 8, 1, 11))).toMatchObject({ code: 'UNKNOWN_PRODUCER' });
   });
 
+  it('does not let a record from the far future expire other producers', () => {
+    const state = new ProducerState({ ...settings, expiryMs: 86_400_000 });
+    state.apply(sent(0, 0, 1, 10), 10);
+    state.apply(sent(0, 5, 2, 1e15), 11);
+    expect(state.check(sent(0, 10, 1, 10))).toMatchObject({ kind: 'duplicate' });
+  });
+
   it('does not expire a recently active producer when log time jumps', () => {
     const state = new ProducerState(settings);
     state.apply(sent(0, 0, 1, 10), 1_000_000);

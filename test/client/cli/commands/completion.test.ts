@@ -17,7 +17,7 @@ function complete(...words: string[]): string[] {
 describe('highwater completion', () => {
   it('completes commands, subcommands and options in bash', () => {
     expect(complete('to')).toEqual(['topic']);
-    expect(complete('topic', 'de')).toEqual(['describe', 'delete']);
+    expect(complete('topic', 'de')).toEqual(['describe', 'defaults', 'delete']);
     expect(complete('topic', 'create', 'orders', '--part')).toEqual(['--partitions']);
     expect(complete('produce', '--key')).toEqual(['--key', '--key-separator']);
     expect(complete('cluster', 'describe', '--js')).toEqual(['--json']);

@@ -62,6 +62,8 @@ export interface TopicCopy {
   readonly deletedAtMs?: number | undefined;
   /** The topic vanished in a quorum recovery. Nobody deleted it, so it stays listed. */
   readonly isLost: boolean;
+  /** The cluster-wide defaults that the topic followed. `config` takes precedence. */
+  readonly defaults: ReadonlyMap<string, string>;
 }
 
 export const TopicCopy = {
@@ -73,6 +75,7 @@ export const TopicCopy = {
     for (const [key, value] of message.config) { writer.uint32(42).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.deletedAtMs !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.deletedAtMs);
     if (message.isLost) writer.uint32(56).bool(message.isLost);
+    for (const [key, value] of message.defaults) { writer.uint32(66).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     return writer;
   },
   encode(message: TopicCopy): readonly Uint8Array[] {
@@ -86,6 +89,7 @@ export const TopicCopy = {
     const config_: Map<string, string> = new Map();
     let deletedAtMs_: number | undefined = undefined;
     let isLost_: boolean = false;
+    const defaults_: Map<string, string> = new Map();
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -105,11 +109,21 @@ export const TopicCopy = {
         }
         case 48: deletedAtMs_ = readVarint64(reader, 'uint64', 'deleted_at_ms'); break;
         case 56: isLost_ = reader.bool(); break;
+        case 66: {
+          checkListLimit(defaults_.size, 'defaults'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); defaults_.set(countLongName(key), value ?? ''); break;
+        }
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, name: name_, partitions: partitions_, replicationFactor: replicationFactor_, config: config_, deletedAtMs: deletedAtMs_, isLost: isLost_ };
+    return { topicId: topicId_, name: name_, partitions: partitions_, replicationFactor: replicationFactor_, config: config_, deletedAtMs: deletedAtMs_, isLost: isLost_, defaults: defaults_ };
   },
   decode(bytes: Uint8Array): TopicCopy {
     return decodeMessage('TopicCopy', bytes, (reader) => TopicCopy.read(reader, reader.len));

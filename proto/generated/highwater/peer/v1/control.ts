@@ -1186,6 +1186,8 @@ export interface ReadCommittedResponse {
   /** Voters that responded within the election timeout. */
   readonly responsive: readonly NodeId[];
   readonly unresponsive: readonly NodeId[];
+  /** Present if the request asks about the voters. */
+  readonly progress?: QuorumProgress | undefined;
   readonly repairs: readonly RepairStatus[];
 }
 
@@ -1194,6 +1196,7 @@ export const ReadCommittedResponse = {
     if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
     if (message.responsive.length > 0) { writer.uint32(18).fork(); for (const item of message.responsive) writer.uint32(item); writer.ldelim(); }
     if (message.unresponsive.length > 0) { writer.uint32(26).fork(); for (const item of message.unresponsive) writer.uint32(item); writer.ldelim(); }
+    if (message.progress !== undefined) QuorumProgress.write(message.progress, writer.uint32(34).fork()).ldelim();
     for (const item of message.repairs) RepairStatus.write(item, writer.uint32(82).fork()).ldelim();
     return writer;
   },
@@ -1204,6 +1207,7 @@ export const ReadCommittedResponse = {
     let revision_: Revision = 0 as Revision;
     const responsive_: NodeId[] = [];
     const unresponsive_: NodeId[] = [];
+    let progress_: QuorumProgress | undefined = undefined;
     const repairs_: RepairStatus[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -1213,15 +1217,106 @@ export const ReadCommittedResponse = {
         case 16: checkListLimit(responsive_.length, 'responsive'); responsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'responsive'))); break;
         case 26: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); } checkEnd(reader, stop); break; }
         case 24: checkListLimit(unresponsive_.length, 'unresponsive'); unresponsive_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'unresponsive'))); break;
+        case 34: progress_ = QuorumProgress.read(reader, beginNested(reader)); break;
         case 82: checkListLimit(repairs_.length, 'repairs'); repairs_.push(RepairStatus.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { revision: revision_, responsive: responsive_, unresponsive: unresponsive_, repairs: repairs_ };
+    return { revision: revision_, responsive: responsive_, unresponsive: unresponsive_, progress: progress_, repairs: repairs_ };
   },
   decode(bytes: Uint8Array): ReadCommittedResponse {
     return decodeMessage('ReadCommittedResponse', bytes, (reader) => ReadCommittedResponse.read(reader, reader.len));
+  },
+};
+
+/** How far each node has followed the metadata log, as the active controller sees it. */
+export interface QuorumProgress {
+  readonly leader: NodeId;
+  readonly term: number;
+  readonly commitIndex: number;
+  readonly voters: readonly NodeProgress[];
+  /** A learner, and the brokers that are not voters. */
+  readonly observers: readonly NodeProgress[];
+}
+
+export const QuorumProgress = {
+  write(message: QuorumProgress, writer: Writer): Writer {
+    if (message.leader !== 0) writer.uint32(8).uint32(message.leader);
+    if (message.term !== 0) writeVarint64(writer.uint32(16), 'uint64', message.term);
+    if (message.commitIndex !== 0) writeVarint64(writer.uint32(24), 'uint64', message.commitIndex);
+    for (const item of message.voters) NodeProgress.write(item, writer.uint32(34).fork()).ldelim();
+    for (const item of message.observers) NodeProgress.write(item, writer.uint32(42).fork()).ldelim();
+    return writer;
+  },
+  encode(message: QuorumProgress): readonly Uint8Array[] {
+    return [QuorumProgress.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): QuorumProgress {
+    let leader_: NodeId = 0 as NodeId;
+    let term_: number = 0;
+    let commitIndex_: number = 0;
+    const voters_: NodeProgress[] = [];
+    const observers_: NodeProgress[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: leader_ = applyBrand(makeNodeId, reader.uint32(), 'leader'); break;
+        case 16: term_ = readVarint64(reader, 'uint64', 'term'); break;
+        case 24: commitIndex_ = readVarint64(reader, 'uint64', 'commit_index'); break;
+        case 34: checkListLimit(voters_.length, 'voters'); voters_.push(NodeProgress.read(reader, beginNested(reader))); break;
+        case 42: checkListLimit(observers_.length, 'observers'); observers_.push(NodeProgress.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { leader: leader_, term: term_, commitIndex: commitIndex_, voters: voters_, observers: observers_ };
+  },
+  decode(bytes: Uint8Array): QuorumProgress {
+    return decodeMessage('QuorumProgress', bytes, (reader) => QuorumProgress.read(reader, reader.len));
+  },
+};
+
+export interface NodeProgress {
+  readonly nodeId: NodeId;
+  readonly storageId: string;
+  /** The last entry that the node is known to have. Absent if it has not been heard from. */
+  readonly index?: number | undefined;
+  /** The wall-clock time at which it was last heard from. */
+  readonly contactAtMs?: number | undefined;
+}
+
+export const NodeProgress = {
+  write(message: NodeProgress, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.storageId.length > 0) writer.uint32(18).string(message.storageId);
+    if (message.index !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.index);
+    if (message.contactAtMs !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.contactAtMs);
+    return writer;
+  },
+  encode(message: NodeProgress): readonly Uint8Array[] {
+    return [NodeProgress.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): NodeProgress {
+    let nodeId_: NodeId = 0 as NodeId;
+    let storageId_: string = '';
+    let index_: number | undefined = undefined;
+    let contactAtMs_: number | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: storageId_ = countValue(reader.string()); break;
+        case 24: index_ = readVarint64(reader, 'uint64', 'index'); break;
+        case 32: contactAtMs_ = readVarint64(reader, 'uint64', 'contact_at_ms'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, storageId: storageId_, index: index_, contactAtMs: contactAtMs_ };
+  },
+  decode(bytes: Uint8Array): NodeProgress {
+    return decodeMessage('NodeProgress', bytes, (reader) => NodeProgress.read(reader, reader.len));
   },
 };
 

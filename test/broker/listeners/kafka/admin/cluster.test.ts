@@ -2,6 +2,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import {
   createTopicsApi,
   describeClusterApi,
+  describeQuorumApi,
   describeTopicPartitionsApi,
   updateFeaturesApi,
 } from '../../../../../proto/kafka/messages/admin.ts';
@@ -62,4 +63,20 @@ describe('DescribeCluster', () => {
     const { brokers } = await admin.send(describeClusterApi, { includeFencedBrokers: true });
     expect(brokers[2]).toMatchObject({ brokerId: 3, isFenced: true });
   });
+});
+
+it('DescribeQuorum shows how far behind a crashed broker is', async () => {
+  const { cluster, time, send } = await adminFixture();
+  cluster.nodes[2]?.kill();
+  await time.advance(5_000);
+  const { topics } = await send(describeQuorumApi, {
+    topics: [{ topicName: '__cluster_metadata', partitions: [{ partitionIndex: 0 }] }],
+  });
+  const { highWatermark = 0, currentVoters, observers } = topics[0]?.partitions[0] ?? {};
+  expect(currentVoters).toMatchObject([{ replicaId: 1, logEndOffset: highWatermark }]);
+  expect(observers).toMatchObject([
+    { replicaId: 2, logEndOffset: highWatermark },
+    { replicaId: 3 },
+  ]);
+  expect(observers?.[1]?.logEndOffset).toBeLessThan(highWatermark);
 });

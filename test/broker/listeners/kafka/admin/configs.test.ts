@@ -1,8 +1,10 @@
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import {
   alterConfigsApi,
+  createTopicsApi,
   describeConfigsApi,
   incrementalAlterConfigsApi,
+  listConfigResourcesApi,
 } from '../../../../../proto/kafka/messages/admin.ts';
 import { leaderRateSetting } from '../../../../../proto/model/broker-settings.ts';
 import { maxInt64 } from '../../../../../proto/model/setting.ts';
@@ -90,11 +92,53 @@ describe('topic settings', () => {
   });
 
   it.each([
-    [{ 'compression.type': 'lz4' }, 'Set the compression in the producer'],
-    [{ 'unclean.leader.election.enable': 'true' }, 'unclean.recovery=longest'],
+    ['preallocate', 'False', 'false'],
+    ['compression.type', 'lz4', 'lz4'],
+    ['segment.ms', '+01', '1'],
+    ['max.message.bytes', '2147483647', '2147483647'],
+    ['retention.bytes', '-9223372036854775808', '-9223372036854775808'],
+    ['min.cleanable.dirty.ratio', '0.00001', '1.0E-5'],
+    ['min.cleanable.dirty.ratio', '.50', '0.5'],
+    ['min.cleanable.dirty.ratio', '1', '1.0'],
+  ])('accept %s=%s and return %s, as Kafka does', async (name, given, value) => {
+    expect(await edit(orders, set, name, given)).toBe('NONE');
+    expect(await settingsOf(orders, name)).toMatchObject([{ value, configSource: 1 }]);
+  });
+
+  it("keep their values when a parsed config is copied with Highwater's client", async () => {
+    await replace({
+      'retention.ms': maxInt64,
+      'max.message.bytes': '50000000',
+      'compression.type': 'lz4',
+      'unclean.leader.election.enable': 'TRUE',
+    });
+    const { config, settings } = await admin.run(admin.client.admin.describeTopic('orders'));
+    expect(config['unclean.recovery']).toBe('longest');
+    expect(settings.filter(({ caveat }) => caveat)).toMatchObject([
+      { name: 'max.message.bytes', caveat: 'effective value 10485760' },
+      { name: 'compression.type', caveat: 'not applied' },
+    ]);
+    await admin.run(admin.client.admin.createTopic({ name: 'copy', config }));
+    const values = async (resourceName: string) =>
+      (await settingsOf({ ...orders, resourceName })).map(({ value }) => value);
+    expect(await values('copy')).toEqual(await values('orders'));
+  });
+
+  it.each([
+    [{ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' }, 'exceeds max.compaction'],
+    [{ 'unclean.leader.election.enable': 'False', 'unclean.recovery': 'longest' }, 'contradicts'],
+    [{ 'remote.storage.enable': 'True' }, 'has no bucket'],
     [{ 'flush.ms': '10', flush: 'os' }, 'needs flush=ack'],
     [{ 'retention.ms': '9223372036854775808' }, 'expected an integer'],
-    [{ 'leader.replication.throttled.replicas': '0:1,'.repeat(1000) }, 'expected at most 2048'],
+    [
+      {
+        'leader.replication.throttled.replicas': Array.from(
+          { length: 500 },
+          (_, n) => `${n}:1`,
+        ).join(),
+      },
+      'expected at most 2048',
+    ],
   ])('are refused with a reason if they cannot be honoured (%#)', async (config, reason) => {
     const response = await replace(config);
     expect(errorName(response)).toBe('INVALID_CONFIG');
@@ -117,14 +161,43 @@ describe('broker settings', () => {
   });
 
   it('include the read-only names that tools look for', async () => {
-    expect(await settingsOf(broker('1'), 'default.replication.factor', 'broker.id')).toMatchObject([
-      { value: '3', readOnly: true },
-      { value: '1', readOnly: true },
+    const names = [
+      'auto.create.topics.enable',
+      'broker.id',
+      'broker.rack',
+      'offsets.retention.minutes',
+    ];
+    const settings = await settingsOf(broker('1'), ...names);
+    expect(settings.map(({ value }) => value)).toEqual(['false', '1', null, '10080']);
+    expect(await edit(broker('1'), set, 'broker.id', '2')).toBe('INVALID_CONFIG');
+  });
+
+  it('are inherited by existing and new topics when they are set for all brokers', async () => {
+    expect(await edit(broker('1'), set, 'log.retention.ms', '9000')).toBe('INVALID_CONFIG');
+    await edit(broker(''), set, 'log.retention.ms', '9000');
+    await edit(broker(''), set, 'num.partitions', '2');
+    const inherited = { name: 'retention.ms', value: '9000', configSource: 3 };
+    expect(await settingsOf(orders, 'retention.ms')).toMatchObject([inherited]);
+    const { topics } = await admin.send(createTopicsApi, {
+      topics: [{ name: 'new', numPartitions: -1, replicationFactor: -1 }],
+    });
+    expect(topics[0]?.configs?.[0]).toMatchObject(inherited);
+    expect(await admin.partitionsOf('new')).toHaveLength(2);
+    await edit(orders, set, 'retention.ms', '5');
+    expect(await settingsOf(orders, 'retention.ms')).toMatchObject([
+      { value: '5', synonyms: [{ source: 1 }, { source: 3 }, { source: 5 }] },
     ]);
-    expect(await edit(broker('1'), set, 'default.replication.factor', '2')).toBe('INVALID_CONFIG');
   });
 
   it.each(['0', '9', 'one'])('cannot be set for broker "%s"', async (name) => {
     expect(await edit(broker(name), set, leaderRateSetting, '1')).toBe('INVALID_REQUEST');
   });
+});
+
+it('ListConfigResources lists the resources of the requested types', async () => {
+  const list = (...resourceTypes: number[]) =>
+    admin.send(listConfigResourcesApi, { resourceTypes });
+  expect((await list(4, 4, 16)).configResources).toEqual(['1', '2', '3'].map(broker));
+  expect((await list()).configResources).toContainEqual(orders);
+  expect(errorName(await list(3))).toBe('UNSUPPORTED_VERSION');
 });
