@@ -19,6 +19,8 @@ export interface ProduceLimits {
   readonly maxBatchBytes: number;
 }
 
+export const checksumMismatch = batchError('CORRUPT_BATCH', 'record batch checksum mismatch');
+
 /** Checks that the span holds exactly one valid batch, and returns its header. Never throws. */
 export function checkProducedBatch(
   bytes: Buffer,
@@ -42,8 +44,7 @@ export function checkProducedBatch(
       'unexpected bytes after the record batch; expected exactly one batch',
     );
   }
-  if (!crcMatches(bytes, header))
-    return batchError('CORRUPT_BATCH', 'record batch checksum mismatch');
+  if (!crcMatches(bytes, header)) return checksumMismatch;
   return (
     checkRecordCount(header) ??
     checkAttributes(header) ??

@@ -10,6 +10,7 @@ import type { BatchError } from '../../../proto/records/batch-error.ts';
 import { type BatchHeader, stampTimestamp } from '../../../proto/records/batch-header.ts';
 import {
   checkProducedBatch,
+  checksumMismatch,
   checkTimestamps,
   missingKeyError,
 } from '../../../proto/records/produce-check.ts';
@@ -26,6 +27,9 @@ export function validateHeader(
   const span = { at: 0, end: batch.length };
   const strict = checkProducedBatch(batch, span, topic);
   if (strict.kind === 'batch') return strict;
+  // Kafka's clients retry a corrupt batch, which helps only if it was damaged on the way.
+  if (strict.code === 'CORRUPT_BATCH' && strict !== checksumMismatch)
+    return { ...strict, code: 'INVALID_RECORD' };
   const lenient = checkProducedBatch(batch, span, limits);
   return lenient.kind === 'batch' && !isCertainlyNew(replica, lenient) ? lenient : strict;
 }

@@ -3,7 +3,7 @@
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../../proto/kafka/messages/records.ts';
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import { errorToFailure } from '../../../proto/model/failure.ts';
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { OffsetQuery, OffsetResult } from '../../api/fetch/offsets-api.ts';
@@ -13,19 +13,18 @@ import type { KafkaRouter } from './router.ts';
 
 type ListRequest = RequestOf<typeof listOffsetsApi>;
 type EpochRequest = RequestOf<typeof offsetForLeaderEpochApi>;
+type ListQuery = OffsetQuery & { failure?: Failure };
 type NextResult = () => Pick<OffsetResult, 'failure' | 'position' | 'timestamp'>;
 
-/** The meanings of negative timestamps. */
-const specialTargets = new Map<number, OffsetQuery['target']>([
-  [-1, 'latest'],
-  [-2, 'earliest'],
-  [-3, 'max-timestamp'],
-  [-4, 'earliest-local'],
-  [-5, 'last-uploaded'],
-  [-6, 'first-not-uploaded'],
+/** The meanings of negative timestamps, and the versions that introduced them. */
+const specialTargets = new Map<number, { target: OffsetQuery['target']; since: number }>([
+  [-1, { target: 'latest', since: 0 }],
+  [-2, { target: 'earliest', since: 0 }],
+  [-3, { target: 'max-timestamp', since: 7 }],
+  [-4, { target: 'earliest-local', since: 8 }],
+  [-5, { target: 'last-uploaded', since: 9 }],
+  [-6, { target: 'first-not-uploaded', since: 11 }],
 ]);
-/** Stands in for any other negative timestamp. No record matches it. */
-const noRecord = Number.MAX_SAFE_INTEGER;
 /** The replica ID with which Kafka's tools ask a follower for its offsets. */
 const debuggingReplicaId = -2;
 
@@ -33,11 +32,14 @@ export function registerLogOffsets(router: KafkaRouter, { offsets, routing }: Br
   router.register(listOffsetsApi, {
     async handle(context, request) {
       const level = request.replicaId === debuggingReplicaId ? 'any' : 'leader';
-      const queries = listQueries(request);
+      const queries = listQueries(request, context.version);
+      const valid = queries.filter(({ failure }) => failure === undefined);
       const nextQuery = resultReader(queries);
-      const nextResult = resultReader(await offsets.list(context, queries, level));
+      const nextResult = resultReader(await offsets.list(context, valid, level));
       return listResponse(request, () => {
-        const [query, result] = [nextQuery(), nextResult()];
+        const query = nextQuery();
+        if (query.failure !== undefined) return query;
+        const result = nextResult();
         return result.failure === undefined && routing.isInternal(query)
           ? inEmptyLog(query)
           : result;
@@ -66,15 +68,31 @@ function alwaysFailing(error: HighwaterError): NextResult {
   return () => ({ failure });
 }
 
-function listQueries({ topics, isolationLevel }: ListRequest): OffsetQuery[] {
-  return topics.flatMap(({ name, partitions }) =>
-    partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => ({
-      leaderEpoch: toKnownEpoch(currentLeaderEpoch),
-      readUncommitted: isolationLevel === 0,
-      target: timestamp >= 0 ? timestamp : (specialTargets.get(timestamp) ?? noRecord),
-      ...toPartitionRef(toTopicRef(name), partitionIndex),
-    })),
-  );
+/** A query with a failure is invalid, and is not run. */
+function listQueries({ topics, isolationLevel }: ListRequest, version: number): ListQuery[] {
+  const byTopic = new Map<string, Map<number, ListQuery>>();
+  return topics.flatMap(({ name, partitions }) => {
+    const listed = byTopic.get(name) ?? new Map<number, ListQuery>();
+    byTopic.set(name, listed);
+    return partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
+      const earlier = listed.get(partitionIndex);
+      if (earlier !== undefined) {
+        earlier.failure = createFailure('INVALID_REQUEST');
+        return earlier;
+      }
+      const special = specialTargets.get(timestamp);
+      const isSupported = timestamp >= 0 || (special !== undefined && version >= special.since);
+      const query = {
+        leaderEpoch: toKnownEpoch(currentLeaderEpoch),
+        readUncommitted: isolationLevel === 0,
+        target: special?.target ?? timestamp,
+        ...(!isSupported && { failure: createFailure('UNSUPPORTED_VERSION') }),
+        ...toPartitionRef(toTopicRef(name), partitionIndex),
+      };
+      listed.set(partitionIndex, query);
+      return query;
+    });
+  });
 }
 
 function listResponse(

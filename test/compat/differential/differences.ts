@@ -248,6 +248,64 @@ const records: Difference[] = [
     highwater: 'A batch has [at most 10 MiB](limits.md).',
     reason: 'Replication and reads work within a fixed memory budget.',
   },
+  {
+    kafka: 'Any request can have 100 MiB.',
+    highwater: 'Only [Produce](kafka-records.md#large-requests) can. Others have 16 MiB.',
+    reason: 'Decoding them would block other clients.',
+  },
+  {
+    kafka: 'A producer that a partition does not know may start at any sequence.',
+    highwater:
+      'It may first be [told to retry](kafka-records.md#idempotence), and must start at the lowest sequence that it has sent.',
+    reason: 'A batch must not overtake one that was refused.',
+  },
+  {
+    kafka: 'The batch behind one that was told to retry gets `OUT_OF_ORDER_SEQUENCE_NUMBER`.',
+    highwater: 'It gets `REQUEST_TIMED_OUT`.',
+    reason: 'librdkafka would renumber its batches, which can duplicate records.',
+  },
+  {
+    kafka: 'A batch with the sequence of an aborted one is acknowledged as its duplicate.',
+    highwater: 'It gets `UNKNOWN_PRODUCER_ID`.',
+    reason:
+      'Its records would be [missing from the next commit](../client/kafka-clients.md#a-pitfall-in-librdkafka).',
+  },
+  {
+    kafka:
+      'A partition that is repeated in a Produce, Fetch or DeleteRecords request is served once.',
+    highwater: 'Produce and Fetch serve every entry. DeleteRecords refuses the partition.',
+    reason: 'No entry is dropped silently.',
+    matches: ({ step, tags, kafka }) =>
+      step === 'Fetch' && tags.includes('repeated partition') && kafka === undefined,
+  },
+  {
+    kafka: 'The lookup of the largest timestamp can return a deleted record.',
+    highwater: 'It returns a record that is still in the log.',
+    reason: 'A consumer could not fetch that offset.',
+    matches: ({ tags, field }) =>
+      tags.includes('max timestamp after a deletion') && !field.endsWith('errorCode'),
+  },
+  {
+    kafka: 'Leader epochs start at 0, and ListOffsets reports one even for an empty log.',
+    highwater: 'They start at 1, and an empty log may report none.',
+    reason: 'An offset has the epoch of a record. Clients skip their truncation check without one.',
+    matches: ({ tags, highwater }) => tags.includes('empty log') && highwater === 'none',
+  },
+  {
+    kafka: 'DeleteRecords also deletes the records of an open transaction.',
+    highwater: 'It waits for the transaction to end, until the request times out.',
+    reason: 'A rebuilt replica learns of open transactions from their records.',
+  },
+  {
+    kafka: 'DeleteRecords checks that the partition exists before it checks for a negative offset.',
+    highwater: 'It checks the offset first.',
+    reason: 'The request fails either way.',
+    matches: ({ step, tags, kafka, highwater }) =>
+      step === 'DeleteRecords' &&
+      tags.includes('negative offset') &&
+      kafka === 'UNKNOWN_TOPIC_OR_PARTITION' &&
+      highwater === 'OFFSET_OUT_OF_RANGE',
+  },
 ];
 
 const groups: Difference[] = [
@@ -385,7 +443,7 @@ const groups: Difference[] = [
 const offsets: Difference[] = [
   {
     kafka: '`__consumer_offsets` can be fetched.',
-    highwater: 'Lag monitors must use OffsetFetch.',
+    highwater: 'It appears empty. Lag monitors must use OffsetFetch.',
     reason: 'Groups are stored in another format.',
   },
   {

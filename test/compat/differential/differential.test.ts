@@ -14,10 +14,12 @@ import { offsets } from './families/offsets.ts';
 import { shareGroups } from './families/share-groups.ts';
 import { topics } from './families/topics.ts';
 import { transactionFamilies } from './families/transactions.ts';
+import { records } from './families/records.ts';
 import type { Family } from './sequence.ts';
 
 const allFamilies: readonly Family[] = [
   topics,
+  records,
   offsets,
   classicGroups,
   consumerGroups,

@@ -65,7 +65,9 @@ export class RetryOrder {
     if (seen < sequence) return false;
     attempts.lowest = { topicId, sequence, untilMs: nowMs + memoryMs };
     if (mayOvertake && seen !== sequence) attempts.afterRefused = sequence;
-    return sequence > 0 && attempts.afterRefused !== sequence;
+    if (sequence > 0 && attempts.afterRefused === sequence) return false;
+    attempts.afterRefused = undefined;
+    return sequence > 0;
   }
 
   /** Notes that a batch failed, and returns the failure to report. */

@@ -25,6 +25,7 @@ describe('Produce', () => {
       ['INVALID_RECORD', tampered(timedBatch([1, 2]), claimOneRecord)],
       ['INVALID_RECORD', tampered(timedBatch([1, 2], gzip), claimOneRecord)],
       ['INVALID_RECORD', tampered(timedBatch([1], gzip), (batch) => batch.fill(7, layout.records))],
+      ['INVALID_RECORD', Buffer.concat([timedBatch([1]), timedBatch([2])])],
       ['MESSAGE_TOO_LARGE', batchOfSize(7e6)],
       [
         'INVALID_TIMESTAMP',
