@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { auditKafka, type KafkaEvent } from './kafka-audit.ts';
+import { auditCopy, auditKafka, type KafkaEvent } from './kafka-audit.ts';
 
 const member = { group: 'g', member: 0, partition: 0 };
 const assigned: KafkaEvent = { kind: 'assigned', ...member };
@@ -47,5 +47,16 @@ describe('auditKafka', () => {
     ['reads a record that is later lost', 'phantom read', reads(0, 1, 2, 3)],
   ])('finds a group that %s', (_, name, consumed) => {
     expect(audit([0, 1, 2], consumed)).toContain(name);
+  });
+});
+
+describe('the audit of a copy', () => {
+  it('reports each record that was not copied exactly once', () => {
+    const numbered = (values: number[]) =>
+      values.map((value, offset) => ({ partition: 0, offset, value }));
+    expect([...auditCopy(numbered([1, 2, 3]), numbered([1, 1, 3]), 'copy')]).toEqual([
+      'surplus copy: value 1 at 0@1 of copy',
+      'lost copy: value 2 is not in copy',
+    ]);
   });
 });

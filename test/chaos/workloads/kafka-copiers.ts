@@ -32,11 +32,12 @@ interface CopiersOptions {
 }
 
 const restartExitCode = 75;
-const intervalMs = 10_000;
+const intervalMs = 20_000;
 /** Shorter than a copier's transaction timeout. */
-const maxDisturbanceMs = 15_000;
+const maxDisturbanceMs = 20_000;
 
 export class KafkaCopiers {
+  /** The name of the copy's topic, and of the group. */
   readonly target: string;
   readonly violations: string[] = [];
   readonly #options: CopiersOptions;
@@ -54,10 +55,10 @@ export class KafkaCopiers {
     this.target = `${options.source}-copy-${options.protocol}`;
   }
 
-  /** Whether each fault has made a zombie. A KIP-848 session outlasts a freeze, so it is exempt. */
+  /** Whether each fault has made a zombie. */
   get hasMadeZombies(): boolean {
     const { evicted, frozen } = this.#zombies;
-    return evicted > 0 && (frozen > 0 || this.#options.protocol === 'consumer');
+    return evicted > 0 && frozen > 0;
   }
 
   get summary(): string {

@@ -66,6 +66,7 @@ export async function startKafkaWorkload({
   });
   for (const group of copiers) {
     await createWorkloadTopic(client, group.target, partitions);
+    await client.groups.alter(group.target, { 'consumer.session.timeout.ms': 6000 });
     group.start();
   }
   violations.push(...(await settle('the clients to start', () => progress.hasStarted)));
