@@ -272,11 +272,13 @@ const records: Difference[] = [
   },
   {
     kafka:
-      'A partition that is repeated in a Produce, Fetch or DeleteRecords request is served once.',
-    highwater: 'Produce and Fetch serve every entry. DeleteRecords refuses the partition.',
+      'A partition that is repeated in a Produce, Fetch, ListOffsets or DeleteRecords request has one result.',
+    highwater: 'Each entry has a result, except that DeleteRecords refuses the partition.',
     reason: 'No entry is dropped silently.',
     matches: ({ step, tags, kafka }) =>
-      step === 'Fetch' && tags.includes('repeated partition') && kafka === undefined,
+      ['Fetch', 'ListOffsets'].includes(step) &&
+      tags.includes('repeated partition') &&
+      kafka === undefined,
   },
   {
     kafka: 'The lookup of the largest timestamp can return a deleted record.',

@@ -101,7 +101,7 @@ async function kafkaFetch({ cluster, run }: Scenario, offsets: Record<string, nu
 async function kafkaOffset({ cluster, run }: Scenario, timestamp: number, node = 2) {
   using kafka = await run(cluster.connectKafka(node));
   const topics = [{ name: 't', partitions: [{ partitionIndex: 0, timestamp }] }];
-  return (await run(kafka.send(listOffsetsApi, 9, { replicaId: -1, topics }))).topics[0]
+  return (await run(kafka.send(listOffsetsApi, 11, { replicaId: -1, topics }))).topics[0]
     ?.partitions[0];
 }
 

@@ -1,10 +1,32 @@
 import { describe, expect, it } from 'vitest';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
-import { metadataApi, offsetForLeaderEpochApi } from '../../../../proto/kafka/messages/records.ts';
+import {
+  listOffsetsApi,
+  metadataApi,
+  offsetForLeaderEpochApi,
+} from '../../../../proto/kafka/messages/records.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { recordsFixture, timedBatch, topic } from './records-fixture.ts';
 
 describe('ListOffsets', () => {
+  it('refuses a repeated partition and a timestamp of a later version, and serves the rest', async () => {
+    const { send } = await recordsFixture();
+    const partitions = [
+      { partitionIndex: 1 },
+      { partitionIndex: 1 },
+      { partitionIndex: 2, timestamp: -3 },
+      { timestamp: -1 },
+    ];
+    const { topics } = await send(listOffsetsApi, 6, { topics: [{ name: topic, partitions }] });
+    const { INVALID_REQUEST: repeated, UNSUPPORTED_VERSION: unsupported } = kafkaErrors;
+    expect(topics[0]?.partitions.map(({ errorCode }) => errorCode)).toEqual([
+      repeated,
+      repeated,
+      unsupported,
+      0,
+    ]);
+  });
+
   it('finds the exact record for a timestamp and for the largest one, ignoring deleted records', async () => {
     const { produce, listOffset, run, client } = await recordsFixture();
     expect(await listOffset(-3)).toMatchObject({ errorCode: 0, offset: -1 });
