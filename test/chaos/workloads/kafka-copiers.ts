@@ -68,6 +68,8 @@ export class KafkaCopiers {
   }
 
   start(): void {
+    // A frozen copier cannot notice that the run has failed.
+    process.once('exit', () => this.stop());
     for (const member of [1, 2]) this.#spawn(`${this.target}-${member}`);
   }
 
