@@ -6,7 +6,7 @@ import { nextBatch } from '../../../../proto/records/batch-header.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { batchOfSize, decode } from '../../../proto/records/records.ts';
-import { produceRequest, recordsFixture, tampered, timedBatch, topic } from './records-fixture.ts';
+import { produceRequest, recordsFixture, tampered, timedBatch } from './records-fixture.ts';
 
 const gzip = { ...unsequenced, codec: gzipCodec };
 const sequenced = (baseSequence: number, producerId = 7) =>
