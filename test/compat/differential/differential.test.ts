@@ -11,10 +11,10 @@ import { classicGroups } from './families/classic-groups.ts';
 import { consumerGroups } from './families/consumer-groups.ts';
 import { mixedGroups } from './families/mixed-groups.ts';
 import { offsets } from './families/offsets.ts';
+import { records } from './families/records.ts';
 import { shareGroups } from './families/share-groups.ts';
 import { topics } from './families/topics.ts';
 import { transactionFamilies } from './families/transactions.ts';
-import { records } from './families/records.ts';
 import type { Family } from './sequence.ts';
 
 const allFamilies: readonly Family[] = [
