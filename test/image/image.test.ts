@@ -38,7 +38,7 @@ function findMissing(): string | undefined {
 /** Builds the image and creates a container from it, both called `name`. */
 async function build(): Promise<ImageConfig> {
   // Only Docker's format stores the health check.
-  const options = ['--format=docker', '--force-rm', `--build-arg=BASE_IMAGE=${baseImage}`];
+  const options = ['--format=docker', `--build-arg=BASE_IMAGE=${baseImage}`];
   await buildah('build', ...options, '--file=deploy/Dockerfile', `--tag=${name}`, '.');
   onTestFinished(async () => void (await buildah('rmi', '--force', name)));
   await buildah('from', `--name=${name}`, name);
