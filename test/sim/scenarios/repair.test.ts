@@ -22,7 +22,11 @@ async function start(roles: ClusterSwarm['roles'], afterMs: number, bytesPerSeco
     'auto-repair-after-ms': String(afterMs),
     'reassignment-bytes-per-second': String(bytesPerSecond),
   };
-  const { world, cluster } = createCluster(roles, { settings });
+  const { world, cluster } = createCluster(roles, {
+    settings,
+    tiering: {},
+    bounds: { retentionCheckMs: 500 },
+  });
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(1_500);
@@ -66,6 +70,43 @@ describe('automatic repair', () => {
       status: 'healthy',
       notes: ['Broker 4 has no replicas. Run "highwater cluster spread" to give it a share.'],
     });
+  });
+
+  it.each([
+    { acks: 'semi-sync', replicas: [4, 1, 2], minIsr: 2 },
+    { acks: 'semi-sync', replicas: [1, 4], minIsr: 1 },
+    { acks: 'all', replicas: [4, 1, 2], minIsr: 3 },
+  ] as const)(
+    'restores acks=$acks on brokers $replicas with a min ISR of $minIsr',
+    { tags: 'slow' },
+    async ({ acks, replicas, minIsr }) => {
+      const { cluster, client, run, replicasAfter } = await start(oneController, 500);
+      const config = { 'min.insync.replicas': minIsr };
+      await run(client.admin.createTopic({ name: 'u', assignment: [replicas], config }));
+      const send = () => run(client.producer({ acks }).send({ topic: 'u', value: 'v' }));
+      await send();
+      cluster.node(4)?.kill();
+      await replicasAfter(4_000);
+      expect(cluster.image.hosting.has(nodeId(4))).toBe(false);
+      expect(await send()).toMatchObject({ offset: 1n });
+    },
+  );
+
+  it('needs room only for the local part of a tiered partition', { tags: 'slow' }, async () => {
+    const { cluster, client, run, replicasAfter } = await start(oneController, 500);
+    const config = {
+      'remote.storage.enable': true,
+      'segment.bytes': 1_048_576,
+      'local.retention.ms': 1,
+    };
+    await run(client.admin.alterTopic('t', config));
+    const producer = client.producer();
+    for (let i = 0; i < 10; i++)
+      await run(producer.send({ topic: 't', value: Buffer.alloc(700_000) }));
+    await replicasAfter(5_000);
+    for (const { disk } of cluster.nodes.slice(2, 3)) disk.capacityBytes = disk.usedBytes + 5e6;
+    cluster.node(4)?.kill();
+    expect(await replicasAfter(3_000)).toEqual([1, 2, 3]);
   });
 
   it('keeps counting across a controller failover', { tags: 'slow' }, async () => {
