@@ -1,9 +1,9 @@
-import type { RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import type { UncheckedAcl } from '../../proto/model/acls.ts';
 import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
 import type { Quota } from '../../proto/model/quotas.ts';
+import type { RepairStatus } from '../../proto/model/repair.ts';
 import type { UserCredential } from '../../proto/model/users.ts';
 
 /** The requests that the API sends to the active controller. */

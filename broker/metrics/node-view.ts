@@ -1,8 +1,8 @@
 /** Read-only access to a running node, for its metrics and its web console. */
 
-import type { RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { RepairStatus } from '../../proto/model/repair.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { TrafficStats } from '../api/traffic.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';

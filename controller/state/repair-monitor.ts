@@ -4,13 +4,13 @@
  * for their replica sizes and free space, and then commits the repairs that fit.
  */
 import type { MeasureDiskResponse } from '../../proto/generated/highwater/peer/v1/control.ts';
-import type { RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { PeerClient, type PeerClientOptions } from '../../proto/link/calls.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
 import { deltaBetween } from '../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import type { RepairStatus } from '../../proto/model/repair.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import type { EventJournal } from '../events/event-journal.ts';
 import type { Quorum } from '../raft/quorum.ts';

@@ -61,9 +61,9 @@ export function planSpread(
   const hasSizes = cluster.topics
     .flat()
     .every(({ canMove, bytes }) => !canMove || bytes !== undefined);
+  balanceReplicas(after);
   // An exchange of replicas may lift a rack constraint on the counts, so balance those again.
-  do balanceReplicas(after);
-  while (hasSizes && !ignoreSizes && balanceBytes(after));
+  if (hasSizes && !ignoreSizes) while (balanceBytes(after)) balanceReplicas(after);
   balanceLeaders(after);
   balanceSuccessors(after);
   const moves = collectMoves(after);

@@ -3,9 +3,10 @@
  * health checks, metrics and events. It names no topics, because the reader may not be allowed to
  * see them.
  */
-import type { RepairStatus } from '../../../../proto/generated/highwater/v1/admin.ts';
+
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
+import type { RepairStatus } from '../../../../proto/model/repair.ts';
 import type { EventDraft } from '../decision.ts';
 import { isLost, isWideOutage, type RepairTracker } from './repair-tracker.ts';
 
