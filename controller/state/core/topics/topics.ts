@@ -320,6 +320,10 @@ export function decideAlterTopic(
   const defaults = defaultsFor(image, topic);
   const config = editSettings(topic.config, request, acceptedTopicSettings, defaults);
   if ('code' in config) return config;
+  // These are two names for one setting, so a new value under either replaces the other.
+  const synonyms = ['unclean.recovery', 'unclean.leader.election.enable'];
+  const [replaced, alsoUnset] = synonyms.filter((name) => !request.set.has(name));
+  if (replaced !== undefined && alsoUnset === undefined) config.delete(replaced);
   // Keep settings written by a newer version without validating them. They have no effect here.
   const toValidate = [...config].filter(
     ([name, value]) =>

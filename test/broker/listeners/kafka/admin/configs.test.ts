@@ -124,6 +124,12 @@ describe('topic settings', () => {
     expect(await values('copy')).toEqual(await values('orders'));
   });
 
+  it('let unclean.leader.election.enable replace an earlier unclean.recovery', async () => {
+    await replace({ 'unclean.recovery': 'wait' });
+    await edit(orders, set, 'unclean.leader.election.enable', 'true');
+    expect(await settingsOf(orders, 'unclean.recovery')).toMatchObject([{ value: 'longest' }]);
+  });
+
   it.each([
     [{ 'min.compaction.lag.ms': '2', 'max.compaction.lag.ms': '1' }, 'exceeds max.compaction'],
     [{ 'unclean.leader.election.enable': 'False', 'unclean.recovery': 'longest' }, 'contradicts'],
