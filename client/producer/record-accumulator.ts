@@ -15,7 +15,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { SequenceMap } from '../../proto/model/queue.ts';
-import { explicitTopicSetting, type TopicSettings } from '../../proto/model/topic-settings.ts';
+import { type TopicSettings } from '../../proto/model/topic-settings.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { missingKeyError } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';

@@ -84,7 +84,10 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
   it('creates, writes to, changes and deletes a topic', async () => {
     const page = await open('topics');
     await expectText(page, '[data-row="orders"]', /in sync3390[\d.]+ kB/);
-    await act(page, 'Create topic', { topic: 'notes', settings: 'retention.ms=7200000' });
+    await act(page, 'Create topic', {
+      topic: 'notes',
+      settings: 'retention.ms=7200000\npreallocate=true',
+    });
     await page.getByRole('link', { name: 'notes' }).click();
     await act(page, 'Produce record', { key: 'greeting', value: 'hello', headers: 'a=b' });
     await expectText(page, '.records', 'greetinghello');
@@ -92,6 +95,7 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await expectText(page, '[data-tile="partitions"]', '2');
     await page.getByRole('link', { name: 'Settings' }).click();
     await expectText(page, '[data-row="retention.ms"]', '7200000');
+    await expectText(page, '[data-row="preallocate"]', 'not applied');
     await page.getByLabel('Filter settings').fill('segment.ms');
     await act(page, 'Edit', { value: 'soon' });
     await expectText(page, 'dialog .problem', /segment\.ms.*INVALID/);

@@ -53,5 +53,7 @@ it('every topic setting that Apache Kafka describes is accepted at its default',
 });
 
 it('a compacted topic refuses a keyless record with every codec, and its producer continues', async () => {
-  expect(await runClient('keyless')).toEqual(Array(5).fill(['ok', 'INVALID_RECORD', 'ok']));
+  expect(await runClient('keyless')).toEqual(
+    Array.from({ length: 5 }, () => ['ok', 'INVALID_RECORD', 'ok']),
+  );
 });

@@ -5,13 +5,9 @@ import {
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
-import {
-  allBrokers,
-  brokerSettings,
-  clusterSettings,
-} from '../../../proto/model/broker-settings.ts';
+import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import { type NodeId, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';

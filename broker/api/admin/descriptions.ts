@@ -33,7 +33,7 @@ import {
   type TopicConfigSources,
   topicDefaultSettings,
 } from '../../../proto/model/topic-defaults.ts';
-import { kafkaTopicSettings, topicSettings } from '../../../proto/model/topic-settings.ts';
+import { kafkaTopicSettings } from '../../../proto/model/topic-settings.ts';
 import type { MetadataSource, PartitionImage } from '../../cluster/metadata-source.ts';
 import {
   type MeasurementDeadline,

@@ -7,7 +7,6 @@ import { offset } from '../../../proto/model/offset.ts';
 import { isRestoring, maxRestoredBatches } from '../../../proto/model/restore.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { HostedPartitions } from '../hosted-partitions.ts';

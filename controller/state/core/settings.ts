@@ -1,17 +1,12 @@
 /** Edits to the settings of topics, queues and brokers. */
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { record } from '../../../proto/metadata/records.ts';
-import { allBrokers, brokerSettings } from '../../../proto/model/broker-settings.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
 import {
   findSetting,
   formatSettingError,
   listItems,
   normalizeSettings,
   type SettingDefinition,
-  validateSetting,
 } from '../../../proto/model/setting.ts';
-import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
+import { type Rejection, rejected } from './decision.ts';
 
 /** The fields are documented on `AlterTopicRequest`. */
 export interface SettingEdits {

@@ -7,15 +7,11 @@
 import type { describeConfigsApi } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { defaultReplicaCount } from '../../../../proto/metadata/image.ts';
-import { brokerSettings, clusterSettings } from '../../../../proto/model/broker-settings.ts';
+import { clusterSettings } from '../../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { groupSettings } from '../../../../proto/model/group-settings.ts';
 import { queueSettings } from '../../../../proto/model/queue-settings.ts';
-import {
-  listItems,
-  type SettingDefinition,
-  type SettingDescription,
-} from '../../../../proto/model/setting.ts';
+import { type SettingDefinition } from '../../../../proto/model/setting.ts';
 import {
   brokerSettingName,
   describeTopicSettings,
@@ -26,7 +22,6 @@ import {
   acceptedTopicSettings,
   effectiveMinIsr,
   readTopicSettings,
-  type TopicSettingName,
 } from '../../../../proto/model/topic-settings.ts';
 import type { BrokerConfig } from '../../../api/admin/admin-api.ts';
 import { kafkaBrokerSettings, type ReadOnlySetting } from './broker-settings.ts';

@@ -21,7 +21,6 @@ import {
   explicitTopicSetting,
   findLimitConflict,
   findSettingConflict,
-  readTopicSettings,
   validateTopicSetting,
 } from '../../../../proto/model/topic-settings.ts';
 import { type Rejection, rejected } from '../decision.ts';

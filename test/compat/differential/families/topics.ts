@@ -360,7 +360,7 @@ function byName<Item extends { readonly name: string | null }>(
   view: (item: Item) => unknown,
 ): Record<string, unknown> {
   return Object.fromEntries(
-    items.map((item) => [item.name?.replace(/^.*-/, '').slice(0, 50), view(item)]),
+    items.map((item) => [String(item.name).replace(/^.*-/, '').slice(0, 50), view(item)]),
   );
 }
 
