@@ -108,7 +108,12 @@ export const settingColumns: readonly Column<SettingView>[] = [
     title: 'Value',
     cell: ({ value, caveat }) => (
       <>
-        <code class="prose">{value || '–'}</code> {caveat && <Pill tone="warn">{caveat}</Pill>}
+        <code class="prose">{value || '–'}</code>
+        {caveat && (
+          <p>
+            <Pill tone="warn">{caveat}</Pill>
+          </p>
+        )}
       </>
     ),
   },
