@@ -43,7 +43,9 @@ export const failoverBench: Bench = {
   ],
   async run(context) {
     const directory = await context.freshDirectory('cluster');
-    const cluster = await ProcessCluster.start({ nodes: 3, directory });
+    // The repeated pauses would count as flapping, and the transfers that follow would be refused.
+    const settings = { 'auto-degrade': 'off' };
+    const cluster = await ProcessCluster.start({ nodes: 3, directory, settings });
     try {
       const client = await connect({ brokers: cluster.brokers });
       try {
@@ -98,7 +100,7 @@ async function measure(
       rolling_gap_ms: rolling,
     },
     parity: {
-      nodes: '3 processes, each broker and controller, settings at their defaults',
+      nodes: '3 processes, each broker and controller, default settings except auto-degrade=off',
       topic: '1 partition, 3 replicas, flush=ack, min.insync.replicas 2',
       producer: `one, in the benchmark process: 100 B every ${everyMs} ms, acks=all, default settings`,
       failures: failures.length === 0 ? 'none' : failures.join(', '),

@@ -134,7 +134,13 @@ function startNodes(): Promise<ProcessCluster> {
       NODE_OPTIONS: `--import=${import.meta.resolve('tsx')}`,
       UV_THREADPOOL_SIZE: '16',
     },
-    settings: { 'scrub-bytes-per-second': String(8 * 1024 * 1024), 'cleaner-check-ms': '1000' },
+    settings: {
+      'scrub-bytes-per-second': String(8 * 1024 * 1024),
+      'cleaner-check-ms': '1000',
+      // Faults are brief and keep recurring, so a default probation would outgrow the run.
+      'degrade-after-ms': '2000',
+      'probation-ms': '500',
+    },
   });
 }
 

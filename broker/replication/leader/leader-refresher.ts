@@ -38,6 +38,8 @@ export class LeaderRefresher {
 
   onBrokersChanged(replicas: Iterable<PartitionDriver>): void {
     for (const driver of replicas) {
+      // A replica with a corrupt log waits for a live broker to repair from, and may block an election.
+      if (driver.state.role.kind === 'stopped') this.#pending.add(driver);
       // Check the metadata rather than the role, to include a replica that is about to lead.
       const { metadata, self } = driver.state;
       if (metadata?.leader !== self) continue;

@@ -43,9 +43,12 @@ export class FlushLatency {
     this.#isProbing = true;
     try {
       const file = await fs.open(path, 'create');
-      await writeAll(file, [probeBytes], 0)
-        .then(() => this.measure(file.sync()))
-        .finally(() => file.close());
+      try {
+        await writeAll(file, [probeBytes], 0);
+        await this.measure(file.sync());
+      } finally {
+        await file.close();
+      }
     } catch {
       // The file holds no data. A full or failing disk is handled when a log writes to it.
     } finally {

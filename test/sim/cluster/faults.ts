@@ -120,7 +120,7 @@ export class ClusterFaults {
         node.slowDown(60 + this.#upTo(200));
         return this.#later(8_000, () => node.slowDown(0));
       case 'flap':
-        return void this.#flap(node);
+        return void this.#flap(this.#cluster.brokers.at(-1) ?? node);
       case 'full-disk':
         return this.#fillDisk(node);
       case 'lose-disk':
@@ -201,6 +201,7 @@ export class ClusterFaults {
   /** Makes the node miss three sessions in a row, as if it were starved of CPU. */
   async #flap(node: SimNode): Promise<void> {
     const { world } = this.#cluster;
+    if (node.state !== 'up') return;
     for (let left = 3; left > 0 && !this.#isStopped; left--) {
       node.pause();
       await world.sleep(1.2 * this.#swarm.sessionMs);

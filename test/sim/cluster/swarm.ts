@@ -163,7 +163,13 @@ export function drawClusterSwarm(random: SeededRandom): ClusterSwarm {
   // A leader cut off from its followers keeps its session only if the controllers are dedicated
   // nodes.
   const isCut = swarm.roles.includes('controller') && random.fork('leader cuts').below(3) === 0;
-  return isCut ? withLeaderCuts(swarm) : swarm;
+  if (isCut) return withLeaderCuts(swarm);
+  return random.fork('flapping').below(12) === 0 ? withFlapping(swarm) : swarm;
+}
+
+/** Makes half of the faults stall one broker, with sessions so short that it loses several. */
+function withFlapping(swarm: ClusterSwarm): ClusterSwarm {
+  return { ...swarm, sessionMs: 600, faults: swarm.faults.flatMap((kind) => [kind, 'flap']) };
 }
 
 /** Makes half of the faults cut a leader off, usually for longer than the replica lag limit. */
@@ -183,7 +189,6 @@ const sicknesses: readonly (readonly ClusterFaultKind[])[] = [
   [],
   [],
   ['sick-disk', 'sick-disk', 'sick-disk'],
-  ['flap', 'flap'],
 ];
 
 const ackMixes: readonly (readonly Acks[])[] = [
