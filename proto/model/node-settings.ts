@@ -442,12 +442,7 @@ function toConfig(text: (name: SettingName) => string) {
     sessionMs: number('session-ms'),
     heartbeatMs: number('heartbeat-ms'),
     electionMs: number('election-ms'),
-    degradation: {
-      isEnabled: text('auto-degrade') === 'on',
-      slowFlushMs: number('slow-flush-ms'),
-      afterMs: number('degrade-after-ms'),
-      probationMs: number('probation-ms'),
-    },
+    degradation: parseDegradation(text),
     shutdownMs: number('shutdown-ms'),
     diskStallMs: number('disk-stall-ms'),
     inlineWriteBytes: number('inline-write-bytes'),
@@ -517,6 +512,15 @@ function parseSuperUser(name: string, secret: string) {
   if (name === '' && secret === '') return undefined;
   if (name !== '' && secret !== '') return { name, password: secret };
   throw invalidConfig('super-user and HIGHWATER_SUPER_USER_PASSWORD must be set together');
+}
+
+function parseDegradation(text: (name: SettingName) => string) {
+  return {
+    isEnabled: text('auto-degrade') === 'on',
+    slowFlushMs: Number(text('slow-flush-ms')),
+    afterMs: Number(text('degrade-after-ms')),
+    probationMs: Number(text('probation-ms')),
+  };
 }
 
 function parseOidc(text: (name: SettingName) => string) {

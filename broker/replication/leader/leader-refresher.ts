@@ -1,6 +1,6 @@
 /**
- * Refreshes the metadata of this broker's leaders, in batches, after brokers have registered, left
- * or been fenced.
+ * Refreshes the metadata of this broker's leaders and leaderless replicas, in batches, after brokers
+ * have registered, left or been fenced.
  *
  * When a broker returns, each leader proposes it for the ISR as soon as it is refreshed. Thousands
  * of proposals at once would form one metadata change that blocks every node's event loop. Each
@@ -38,8 +38,8 @@ export class LeaderRefresher {
 
   onBrokersChanged(replicas: Iterable<PartitionDriver>): void {
     for (const driver of replicas) {
-      // A replica with a corrupt log waits for a live broker to repair from, and may block an election.
-      if (driver.state.role.kind === 'stopped') this.#pending.add(driver);
+      // An election may be waiting for a corrupt replica, which waits for a live broker to repair from.
+      if (driver.state.metadata?.leader === undefined) this.#pending.add(driver);
       // Check the metadata rather than the role, to include a replica that is about to lead.
       const { metadata, self } = driver.state;
       if (metadata?.leader !== self) continue;
