@@ -46,10 +46,10 @@ async function moveCoordinator(group: string): Promise<void> {
 /** Sends the values 0, 1, 2 and so on. `stop` resolves to their number. */
 function startLoad(topic: string) {
   const producer = client.producer();
-  let limit = 200_000;
+  const stopping = new AbortController();
   const running = (async () => {
     let sent = 0;
-    for (; sent < limit; await sleep(50))
+    for (let round = 0; round < 10_000 && !stopping.signal.aborted; round++, await sleep(50))
       await Promise.all(
         Array.from({ length: 4 * partitions }, () =>
           producer.send({ topic, partition: sent % partitions, value: String(sent++) }),
@@ -58,7 +58,7 @@ function startLoad(topic: string) {
     return sent;
   })();
   const stop = () => {
-    limit = 0;
+    stopping.abort();
     return running;
   };
   return { stop, [Symbol.asyncDispose]: async () => void (await stop()) };
@@ -129,7 +129,7 @@ it('a native consumer joins and leaves a kafkajs group under load', async ({ onT
     await using native = client.consumer({ group, topics: [group] });
     let left = 300;
     for await (const record of native) {
-      values.add(String(record.text()));
+      values.add(record.text());
       if (--left === 0) break;
     }
   }

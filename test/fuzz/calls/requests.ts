@@ -7,6 +7,7 @@ import type protobuf from 'protobufjs';
 import type { LockGuard, TransactionInfo } from '../../../client/index.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { leaderRateSetting } from '../../../proto/model/broker-settings.ts';
+import { groupSettings } from '../../../proto/model/group-settings.ts';
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import type { SettingDefinition, SettingType } from '../../../proto/model/setting.ts';
 import { topicSettings } from '../../../proto/model/topic-settings.ts';
@@ -113,6 +114,7 @@ function messageValues(
   };
   return {
     'AlterBrokerRequest.set': () => ({ [leaderRateSetting]: '1000000' }),
+    'AlterGroupRequest.set': () => settings(random, groupSettings),
     'AlterQueueRequest.set': () => settings(random, queueSettings),
     'AlterUserRequest.set': () => oneOf(random, [null, [credential]]),
     'AlterUserRequest.remove': () => oneOf(random, [null, [credential.mechanism]]),

@@ -364,7 +364,20 @@ function needsRebalance(
   // Its metadata always differs after a restart, so only the topics are compared.
   return (
     head.protocolType === consumerProtocolType &&
-    classicTopics(previous)?.join() !== classicTopics(join)?.join()
+    (classicTopics(previous)?.join() !== classicTopics(join)?.join() || isReleasing(previous))
+  );
+}
+
+/** Whether a cooperative member has lost partitions, which get no owner until it starts another rebalance. */
+function isReleasing(member: ClassicMember): boolean {
+  const assigned = new Map(
+    decodeAssignment(member.assignment)?.map(({ topic, partitions }) => [
+      topic,
+      new Set(partitions),
+    ]),
+  );
+  return reportedPartitions(member).some(({ topic, partitions }) =>
+    partitions.some((partition) => !assigned.get(topic)?.has(partition)),
   );
 }
 

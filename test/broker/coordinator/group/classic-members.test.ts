@@ -7,6 +7,7 @@ import {
 import { groupType } from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { Poll } from '../../../../broker/coordinator/group/core/polling.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
 import { classicJoin, pollRequest } from './group-builders.ts';
 import { runMigration } from './migration-run.ts';
 import { loadShard, orCode } from './shard-fixture.ts';
@@ -121,6 +122,24 @@ describe('a classic member that sends heartbeats but never rejoins', () => {
         batches = log.batches;
       }
       expect(codes.slice(2)).toEqual(['REBALANCE_IN_PROGRESS', 'UNKNOWN_MEMBER', 'UNKNOWN_MEMBER']);
+    },
+  );
+});
+
+describe('a static cooperative member that restarts', () => {
+  it.each([
+    [[0], 1],
+    [[0, 1], 2],
+  ])(
+    'causes a rebalance only if it was releasing a partition (it owned %j)',
+    async (partitions, generation) => {
+      const metadata = encodeCooperativeSubscription(['a'], [{ topic: 'a', partitions }]);
+      const { shard, settle } = await classicGroup(
+        { instanceId: 'i', protocols: [{ name: 'cooperative-sticky', metadata }] },
+        encodeAssignment([{ topic: 'a', partitions: [0] }]),
+      );
+      const restart = classicJoin('z', { instanceId: 'i', ...assignor('cooperative-sticky') });
+      expect(await settle(shard.classic.join('g', restart))).toMatchObject({ generation });
     },
   );
 });
