@@ -212,8 +212,7 @@ function replayBody(
     case 'queueChanged':
       return putQueue(draft, body.value);
     case 'queueDeleted':
-      draft.queues = draft.queues.delete(body.value.name, draft.owner);
-      return undefined;
+      return deleteQueue(draft, body.value.name);
   }
 }
 
@@ -493,6 +492,11 @@ function setGroupConfig(
   const { groupConfigs, owner } = draft;
   draft.groupConfigs =
     config.size === 0 ? groupConfigs.delete(group, owner) : groupConfigs.set(group, config, owner);
+  return undefined;
+}
+
+function deleteQueue(draft: ImageDraft, name: string): undefined {
+  draft.queues = draft.queues.delete(name, draft.owner);
   return undefined;
 }
 
