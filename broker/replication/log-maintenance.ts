@@ -6,7 +6,6 @@
  * It also watches the disk space, and has replicas reopened once a full disk has space again.
  */
 
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
