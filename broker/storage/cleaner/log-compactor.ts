@@ -232,7 +232,10 @@ class Compaction {
       aborted,
       stuckAt: -1,
     };
-    const covered = sealed.filter((segment) => segment.baseOffset < pass.mapEnd);
+    // Skip the segments deleted meanwhile, or retention would end every long pass at its first group.
+    const covered = sealed.filter(
+      ({ baseOffset, endOffset }) => baseOffset < pass.mapEnd && endOffset > log.logStartOffset,
+    );
     return this.#rewrite(covered, plan, pass, before);
   }
 
@@ -330,7 +333,7 @@ class Compaction {
       const last = segments.floor(pass.mapEnd - 1);
       if (last?.kind !== 'sealed' || last.endOffset !== covered.at(-1)?.endOffset) return 'changed';
       const cleanBytes = sumBytes(
-        segments.sealed().filter(({ baseOffset }) => baseOffset < pass.mapEnd),
+        segments.sealed().filter(({ endOffset }) => endOffset <= pass.mapEnd),
       );
       const after = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs, stuckAt: pass.stuckAt };
       await this.#progress.advance(log, before, after);

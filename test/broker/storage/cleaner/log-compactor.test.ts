@@ -5,6 +5,7 @@ import { defaultLogConfig, type LogConfig } from '../../../../broker/storage/log
 import { offset } from '../../../../proto/model/offset.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
+import { allOf, failWith, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { type DecodedBatch, decodeBatches, type KeyedRecord, keyedBatch } from './keyed-batches.ts';
 
@@ -217,6 +218,32 @@ describe('log compaction', () => {
     expect(perKey).toBeLessThan(1.3);
   });
 
+  it('counts a partly compacted segment as dirty, and finishes it after a restart', async () => {
+    const compaction = { minDirtyRatio: 0.5, minLagMs: 0, deleteRetentionMs: 1 };
+    world.config = { ...compacted, compaction };
+    log.configure(world.config);
+    await put(Array.from({ length: 200 }, (_, at) => ({ key: `k${at % 100}`, value: 'v' })));
+    await putMany(1, 1);
+    expect((await compact({ maxMapBytes: 0 }))?.kind).toBe('partial');
+    expect.soft(world.directory.dirtyBytes(keyOf(0))).toBe(log.bytes);
+    await world.stop();
+    await world.start();
+    log = world.log(0);
+    expect(await compact()).toMatchObject({ kind: 'done', recordsDropped: 100 });
+  });
+
+  it('finishes a pass although the oldest segment is deleted while it reads the keys', async () => {
+    await putMany(40, 4);
+    log.setHighWatermark(log.logEndOffset);
+    const throttle = new TokenBucket(world.clock, 1_000);
+    const request = { throttle, maxMapBytes: 0, mayDropTombstones: true };
+    const pass = world.directory.compact(keyOf(0), request);
+    await world.settle(1_500);
+    await world.run(log.deleteRecords(offset(7)));
+    expect((await world.run(pass))?.kind).toBe('done');
+    expect(latestValues(await readAll())).toEqual({ k0: 'v36', k1: 'v37', k2: 'v38', k3: 'v39' });
+  });
+
   it('merges adjacent small segments', async () => {
     await putMany(60, 2);
     await compact();
@@ -304,6 +331,17 @@ describe('max.compaction.lag.ms', () => {
     await overwrite(1);
     expect((await compact())?.kind).toBe('nothing-due');
     await world.settle(maxLagMs);
+    await compact();
+    expect(await values()).toEqual(['new']);
+  });
+
+  it('stays blocked while the disk has no room for the next segment, and then compacts', async () => {
+    await overwrite();
+    await world.settle(maxLagMs);
+    world.disk.faults.add(allOf(onOperation('open'), onPath(/02\.log$/)), failWith('ENOSPC'));
+    expect((await compact())?.kind).toBe('no-space');
+    expect((await compact())?.kind).toBe('no-space');
+    world.disk.faults.clear();
     await compact();
     expect(await values()).toEqual(['new']);
   });
