@@ -13,7 +13,7 @@ import type { Broker } from '../../proto/generated/highwater/v1/metadata.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
-import { groupSettings } from '../../proto/model/group-settings.ts';
+import { groupSettings, readGroupSettings } from '../../proto/model/group-settings.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
@@ -143,6 +143,8 @@ export interface GroupSettingInfo {
   readonly value: string;
   /** Whether the group has no value of its own. */
   readonly isDefault: boolean;
+  /** How the effect differs from the value, if it does: `not applied`, or `effective value 15000`. */
+  readonly caveat?: string | undefined;
 }
 
 interface PageRequest {
@@ -220,11 +222,15 @@ export class GroupAdmin {
       { group },
       options,
     );
-    return groupSettings.map(({ name, default: value = '' }) => ({
-      name,
-      value: config.get(name) ?? value,
-      isDefault: !config.has(name),
-    }));
+    const { heartbeatIntervalMs } = readGroupSettings(config);
+    return groupSettings.map(({ name, default: builtIn = '', isIgnored }) => {
+      const value = config.get(name) ?? builtIn;
+      const isLimited =
+        name === 'consumer.heartbeat.interval.ms' && Number(value) > heartbeatIntervalMs;
+      const limitCaveat = isLimited ? `effective value ${heartbeatIntervalMs}` : undefined;
+      const caveat = isIgnored ? 'not applied' : limitCaveat;
+      return { name, value, isDefault: !config.has(name), caveat };
+    });
   }
 
   /**

@@ -1,5 +1,5 @@
-/** Parses `--config` and `--reset`, for topics and queues. */
-import type { SettingDefinition } from '../../proto/model/setting.ts';
+/** Parses `--config` and `--reset`, and prints settings. */
+import type { SettingDefinition, SettingDescription } from '../../proto/model/setting.ts';
 import { parsePairs } from './arguments.ts';
 import { type CommandContext, type CommandOption, UsageError } from './command.ts';
 import { toBaseUnit } from './units.ts';
@@ -45,4 +45,20 @@ export function parseSettingChanges(
   if (both !== undefined)
     throw new UsageError(`${both[0]} cannot be used in both --config and --reset`);
   return Object.fromEntries([...set, ...reset.map((setting) => [setting, undefined] as const)]);
+}
+
+/** Prints each setting's value and source, and any caveats. */
+export function printSettings(
+  { output }: CommandContext,
+  owner: 'topic' | 'group',
+  settings: readonly Omit<SettingDescription, 'description'>[],
+): void {
+  const hasCaveats = settings.some(({ caveat }) => caveat !== undefined);
+  output.rows(
+    ['setting', 'value', 'source', ...(hasCaveats ? (['caveat'] as const) : [])],
+    settings.map(({ name: setting, value, isDefault, isClusterDefault, caveat }) => {
+      const origin = isClusterDefault ? 'cluster' : 'default';
+      return { setting, value, source: isDefault ? origin : owner, default: isDefault, caveat };
+    }),
+  );
 }

@@ -22,6 +22,7 @@ const definitions = {
     default: '0',
     description:
       'Stored but not applied: the coordinator combines rebalances only while it is busy.',
+    isIgnored: true,
   },
 } as const satisfies SettingTable;
 

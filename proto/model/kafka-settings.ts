@@ -13,9 +13,17 @@ function integer(min: number, max = Number.MAX_SAFE_INTEGER) {
   return { kind: 'integer', min, max } as const;
 }
 
-function flushInterval(min: number) {
+function duration(min: number) {
+  return { ...integer(min), unit: 'ms' } as const;
+}
+
+function size(min: number, max?: number) {
+  return { ...integer(min, max), unit: 'bytes' } as const;
+}
+
+function flushInterval(type: ReturnType<typeof integer>) {
   return {
-    type: integer(min),
+    type,
     default: maxInt64,
     description: 'Any interval is met by flush=ack, which flushes every write. Needs flush=ack.',
   } as const;
@@ -36,22 +44,22 @@ export const kafkaDefinitions = {
   'compression.lz4.level': ignored(integer(1, 17), '9', neverRecompressed),
   'compression.zstd.level': ignored(integer(-131_072, 22), '3', neverRecompressed),
   'file.delete.delay.ms': ignored(
-    integer(0),
+    duration(0),
     '60000',
     'Expired segments are deleted without a delay.',
   ),
-  'flush.messages': flushInterval(1),
-  'flush.ms': flushInterval(0),
-  'index.interval.bytes': ignored(integer(0, maxInt32), '4096', automaticIndexes),
-  'segment.index.bytes': ignored(integer(4, maxInt32), '10485760', automaticIndexes),
+  'flush.messages': flushInterval(integer(1)),
+  'flush.ms': flushInterval(duration(0)),
+  'index.interval.bytes': ignored(size(0, maxInt32), '4096', automaticIndexes),
+  'segment.index.bytes': ignored(size(4, maxInt32), '10485760', automaticIndexes),
   'max.decompressed.message.bytes': ignored(
-    integer(1, 2_147_483_639),
+    size(1, 2_147_483_639),
     '2147483639',
     'Decompression has a fixed limit for each batch.',
   ),
   preallocate: ignored(boolean, 'false', 'Segments grow as they are written.'),
-  'remote.copy.lag.bytes': ignored(integer(-1), '-1', uploadInterval),
-  'remote.copy.lag.ms': ignored(integer(-1), '0', uploadInterval),
+  'remote.copy.lag.bytes': ignored(size(-1), '-1', uploadInterval),
+  'remote.copy.lag.ms': ignored(duration(-1), '0', uploadInterval),
   'remote.log.copy.disable': ignored(
     boolean,
     'false',
@@ -62,5 +70,5 @@ export const kafkaDefinitions = {
     'false',
     'A tiered topic cannot be changed back.',
   ),
-  'segment.jitter.ms': ignored(integer(0), '0', 'Segments roll without jitter.'),
+  'segment.jitter.ms': ignored(duration(0), '0', 'Segments roll without jitter.'),
 } as const satisfies SettingTable;

@@ -259,7 +259,7 @@ const definitions = {
   'auto-create-topics': define(
     oneOf('on', 'off'),
     'off',
-    'Whether a missing topic is created, with one partition, when a Kafka client asks for that. "highwater dev" and highwater/testing turn this on.',
+    'Whether a missing topic is created, with the cluster-wide defaults, when a Kafka client asks for that. "highwater dev" and highwater/testing turn this on.',
   ),
   'log-level': define(
     oneOf('debug', 'info', 'warn', 'error', 'silent'),

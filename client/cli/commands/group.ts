@@ -17,7 +17,7 @@ import {
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import { plural } from '../output.ts';
-import { parseSettingChanges, resetSettingOption } from '../settings.ts';
+import { parseSettingChanges, printSettings, resetSettingOption } from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 
 /** How long `group list` spends on measuring lag. */
@@ -106,15 +106,7 @@ export const groupConfigCommand: Command = {
     return withClient(context, async ({ groups }) => {
       const options = { signal: context.signal };
       if (Object.keys(changes).length > 0) await groups.alter(group, changes, options);
-      const settings = await groups.config(group, options);
-      context.output.rows(
-        ['setting', 'value', 'source'],
-        settings.map(({ name, value, isDefault }) => ({
-          setting: name,
-          value,
-          source: isDefault ? 'default' : 'group',
-        })),
-      );
+      printSettings(context, 'group', await groups.config(group, options));
       return exitCodes.ok;
     });
   },

@@ -3,11 +3,13 @@
 import { clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import { formatSettingError, unknownSetting } from '../../../proto/model/setting.ts';
+import { brokerSettingName, topicDefaultSettings } from '../../../proto/model/topic-defaults.ts';
+import { acceptedTopicSettings } from '../../../proto/model/topic-settings.ts';
 import { planReplicationFactor } from '../../admin/core/replication-factor.ts';
 import type { PlannedMove } from '../../admin/core/spread-plan.ts';
 import type { PartitionStats } from '../../admin/statistics.ts';
-import type { SettingInfo, TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
+import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
@@ -15,7 +17,12 @@ import { clusterOptions, withClient } from '../connection.ts';
 import { plural } from '../output.ts';
 import { warnIfStale } from '../progress.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
-import { parseSettingChanges, parseSettings, resetSettingOption } from '../settings.ts';
+import {
+  parseSettingChanges,
+  parseSettings,
+  printSettings,
+  resetSettingOption,
+} from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 
 const configOption = {
@@ -74,7 +81,7 @@ export const topicCreateCommand: Command = {
     const topic = {
       name,
       ...(partitions === undefined ? {} : { partitions }),
-      config: Object.fromEntries(parseSettings(context, topicSettings)),
+      config: Object.fromEntries(parseSettings(context, acceptedTopicSettings)),
       validateOnly: context.has('validate-only'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
       ...(assignment.length === 0 ? {} : { assignment }),
@@ -156,7 +163,7 @@ export const topicDescribeCommand: Command = {
         partitionRows(topic, stats?.partitions ?? []),
       );
       context.output.print('');
-      printSettings(context, topic.settings);
+      printSettings(context, 'topic', topic.settings);
       return exitCodes.ok;
     }),
 };
@@ -188,7 +195,7 @@ export const topicAlterCommand: Command = {
   run(context) {
     const [name = ''] = context.positionals;
     const partitions = integerOption(context, 'partitions', 1);
-    const changes = parseSettingChanges(context, topicSettings);
+    const changes = parseSettingChanges(context, acceptedTopicSettings);
     const factor = integerOption(context, 'replication-factor', 1);
     const hasOtherChanges = partitions !== undefined || Object.keys(changes).length > 0;
     if (factor !== undefined && hasOtherChanges)
@@ -233,11 +240,14 @@ export const topicDefaultsCommand: Command = {
     'highwater topic defaults --reset retention.ms',
   ],
   run(context) {
-    const changes = parseSettingChanges(context, [...topicSettings, ...clusterSettings]);
+    const changes = parseSettingChanges(context, [...acceptedTopicSettings, ...clusterSettings]);
+    // Names such as log.retention.hours are Kafka's, so the controller's advice fits them.
+    for (const [name, value] of Object.entries(changes))
+      if (!name.startsWith('log.')) checkDefaultName(name, value);
     return withClient(context, async ({ admin }) => {
       const limits = { signal: context.signal };
       if (Object.keys(changes).length > 0) await admin.alterTopicDefaults(changes, limits);
-      printSettings(context, await admin.describeTopicDefaults(limits));
+      printSettings(context, 'topic', await admin.describeTopicDefaults(limits));
       return exitCodes.ok;
     });
   },
@@ -378,14 +388,14 @@ async function listTopics(
   }
 }
 
-function printSettings({ output }: CommandContext, settings: readonly SettingInfo[]): void {
-  const hasCaveats = settings.some(({ caveat }) => caveat !== undefined);
-  output.rows(
-    ['setting', 'value', 'source', ...(hasCaveats ? (['caveat'] as const) : [])],
-    settings.map(({ name: setting, value, isDefault, isClusterDefault, caveat }) => {
-      const origin = isClusterDefault ? 'cluster' : 'default';
-      return { setting, value, source: isDefault ? origin : 'topic', default: isDefault, caveat };
-    }),
+/** Rejects a name that has no default. The controller would explain that in Kafka's broker names. */
+function checkDefaultName(name: string, value = ''): void {
+  if (clusterSettings.some((setting) => setting.name === brokerSettingName(name))) return;
+  const names = topicDefaultSettings.map((setting) => setting.name);
+  throw new UsageError(
+    acceptedTopicSettings.some((setting) => setting.name === name)
+      ? `${name} cannot have a cluster-wide default; set it on each topic`
+      : formatSettingError(unknownSetting(name, value, names)),
   );
 }
 

@@ -80,5 +80,11 @@ describe('highwater group config', () => {
     await config('--config', `${name}=10s`);
     expect(await config()).toMatch(/timeout.ms +10000 +group/);
     expect(await config('--reset', name)).toMatch(/timeout.ms +45000 +default/);
+    expect(await config('-c', 'consumer.heartbeat.interval.ms=1m')).toContain(
+      'effective value 15000',
+    );
+    expect(await config('-c', 'consumer.assignment.interval.ms=1s')).toMatch(
+      /1000 +group +not applied/,
+    );
   });
 });

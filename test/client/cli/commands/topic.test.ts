@@ -4,6 +4,7 @@ import { startCluster } from '../../../../broker/testing/cluster.ts';
 import {
   topicAlterCommand,
   topicCreateCommand,
+  topicDefaultsCommand,
   topicDeleteCommand,
   topicDescribeCommand,
   topicListCommand,
@@ -31,6 +32,16 @@ describe('highwater topic', () => {
       expect(cluster.topics.size).toBe(0);
     },
   );
+
+  it('defaults converts units under either name, and corrects a typo with the names that it shows', async () => {
+    const nodes = await simulatedNodes();
+    const run = (words: string) => runSimulated(nodes, topicDefaultsCommand, words);
+    const { out } = await run('-c segment.jitter.ms=1s -c log.index.size.max.bytes=1MB');
+    expect(out).toMatch(/segment.jitter.ms +1000 +cluster +not applied/);
+    expect(out).toMatch(/segment.index.bytes +1000000 +cluster/);
+    expect((await run('-c retension.ms=1')).err).toContain('did you mean retention.ms?');
+    expect((await run('-c flush=os')).err).toContain('set it on each topic');
+  });
 
   it('create converts durations and sizes, and rejects the wrong kind of unit', async () => {
     const nodes = await simulatedNodes();
