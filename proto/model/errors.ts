@@ -110,7 +110,7 @@ export const errorTable = {
   ),
   INVALID_TIMESTAMP: permanent(
     'INVALID_ARGUMENT',
-    'A record timestamp is invalid or more than an hour in the future.',
+    'A record timestamp is invalid or outside the limits of its topic, by default an hour in the future.',
   ),
   RECORD_TOO_LARGE: permanent(
     'INVALID_ARGUMENT',

@@ -101,6 +101,28 @@ const cluster: Difference[] = [
     highwater: 'Does not [advertise](kafka-apis.md) them.',
     reason: 'They are not implemented. Kafka Streams uses classic groups by default.',
   },
+  {
+    kafka: 'Tools can use `--bootstrap-controller`.',
+    highwater: 'They need `--bootstrap-server`.',
+    reason: "Only brokers speak Kafka's protocol.",
+  },
+  {
+    kafka: 'A replication throttle covers all traffic of the listed replicas.',
+    highwater:
+      'It covers [only existing records](../operations/kafka-tools.md#throttle-a-reassignment), and also unlisted replicas that are being added.',
+    reason: 'A reassignment can always catch up.',
+  },
+  {
+    kafka: 'A broker handles requests on many cores.',
+    highwater:
+      'It uses one. A machine can run several [shards](../operations/many-cores.md), which clients see as brokers.',
+    reason: 'A Node process has one event loop.',
+  },
+  {
+    kafka: 'Includes MirrorMaker 2.',
+    highwater: 'Has no mirroring of its own.',
+    reason: 'MirrorMaker 2 [can copy to Highwater](../operations/migrate-from-kafka.md).',
+  },
 ];
 
 const topics: Difference[] = [
@@ -235,6 +257,22 @@ const topics: Difference[] = [
       'It works on them, and waits for open transactions below the offset and for every replica that could become the leader.',
     reason: 'Records that were reported as deleted must not return after an election.',
   },
+  {
+    kafka: 'Tiered storage uses a plugin for any store.',
+    highwater:
+      "It is [built in](../operations/tiered-storage.md), and an object store needs S3's API.",
+    reason: 'Most object stores have that API.',
+  },
+  {
+    kafka: 'Removes a tombstone after `delete.retention.ms`.',
+    highwater: 'Also waits until all replicas are in sync.',
+    reason: 'A replica that missed it would keep the deleted value.',
+  },
+  {
+    kafka: "Retention by time trusts the broker's clock.",
+    highwater: "It also checks a second node's clock.",
+    reason: 'One fast clock must not delete records early.',
+  },
 ];
 
 const records: Difference[] = [
@@ -307,6 +345,11 @@ const records: Difference[] = [
       tags.includes('negative offset') &&
       kafka === 'UNKNOWN_TOPIC_OR_PARTITION' &&
       highwater === 'OFFSET_OUT_OF_RANGE',
+  },
+  {
+    kafka: 'Has incremental fetch sessions.',
+    highwater: 'Has none.',
+    reason: 'They are optional: clients fall back to full requests.',
   },
 ];
 
@@ -439,6 +482,13 @@ const groups: Difference[] = [
       'SyncGroup must name the protocol from version 5 on, and a KIP-848 member must use OffsetCommit version 9 or later.',
     highwater: 'Neither is required.',
     reason: 'The generation or epoch already fences these requests.',
+  },
+  {
+    kafka:
+      'Has the group settings `consumer.assignment.interval.ms`, `share.assignment.interval.ms`, `share.renew.acknowledge.enable`, `*.assignor.offload.enable` and `streams.*`.',
+    highwater: 'Stores the first without any effect, and refuses the others with `INVALID_CONFIG`.',
+    reason:
+      'The coordinator schedules assignments itself, locks can always be renewed, and there are no Streams groups.',
   },
 ];
 
@@ -752,6 +802,40 @@ const shareGroups: Difference[] = [
   },
 ];
 
+const security: Difference[] = [
+  {
+    kafka: 'Allows plaintext on any address.',
+    highwater: 'Needs `insecure-listen` for that beyond loopback.',
+    reason: 'A cluster should not be exposed by accident.',
+  },
+  {
+    kafka: 'Client certificates are off by default.',
+    highwater: 'By default, they are [required](../operations/tls.md) once `tls-ca` is set.',
+    reason: 'Encryption alone lets anyone connect.',
+  },
+  {
+    kafka: 'Enforces ACLs once an authorizer is set.',
+    highwater: 'Enforces them whenever authentication is on.',
+    reason: 'Signing in should not grant every permission.',
+  },
+  {
+    kafka: '`describe` on the cluster reveals all groups and ACLs.',
+    highwater:
+      'It [does not reveal](../operations/access-control.md) other groups, or the ACLs of hidden resources.',
+    reason: 'Every user of the console needs that permission.',
+  },
+  {
+    kafka: 'Sessions outlive a deleted user or a changed password.',
+    highwater: 'They [end](../operations/authentication.md#passwords).',
+    reason: 'A leaked password must stop working.',
+  },
+  {
+    kafka: 'Has quotas by client ID and IP address, and on request time.',
+    highwater: 'Has [quotas](../operations/quotas.md) only by user, on bytes and connections.',
+    reason: 'A client chooses its own ID. The others are not implemented.',
+  },
+];
+
 export const differencesByArea = {
   'Cluster and tools': cluster,
   'Topics and settings': topics,
@@ -760,6 +844,7 @@ export const differencesByArea = {
   'Committed offsets': offsets,
   Transactions: transactions,
   'Share groups': shareGroups,
+  'Security and quotas': security,
 };
 
 export const differences = Object.values(differencesByArea).flat();
