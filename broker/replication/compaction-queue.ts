@@ -20,6 +20,7 @@ interface CompactionQueueOptions {
   readonly logs: LogDirectory;
   readonly clock: Clock;
   readonly logger: Logger;
+  topicName(topicId: TopicId): string | undefined;
 }
 
 /** A log that is due for compaction, or is being compacted. */
@@ -158,6 +159,7 @@ export class CompactionQueue {
     if (outcome !== 'damaged' && outcome !== 'no-space') {
       const { topicId, partition } = driver;
       const details = {
+        topic: this.#options.topicName(topicId),
         topicId,
         partition,
         outcome,
@@ -179,7 +181,13 @@ export class CompactionQueue {
   #warnBlocked({ topicId, partition }: PartitionDriver, details: Record<string, string>): void {
     const message =
       'Cannot compact a log, because of corruption, a full disk or an I/O error (see "outcome"); will retry.';
-    this.#options.logger.warn('compaction-blocked', message, { topicId, partition, ...details });
+    const topic = this.#options.topicName(topicId);
+    this.#options.logger.warn('compaction-blocked', message, {
+      topic,
+      topicId,
+      partition,
+      ...details,
+    });
   }
 }
 

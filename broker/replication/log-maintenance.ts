@@ -20,6 +20,7 @@ export interface LogMaintenanceOptions {
   readonly logs: LogDirectory;
   readonly clock: Clock;
   readonly logger: Logger;
+  topicName(topicId: TopicId): string | undefined;
   readonly hosted: {
     replicas(): Iterable<PartitionDriver>;
     find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined;

@@ -81,6 +81,7 @@ export class ReplicaManager {
       logs: options.logs,
       clock: options.node.clock,
       logger: options.logger,
+      topicName: (topicId) => this.#image?.topics.get(topicId)?.name,
       hosted: this,
       onDamage: (driver, damage) => this.#enqueue(() => this.#onCorruption(driver, damage)),
       onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),

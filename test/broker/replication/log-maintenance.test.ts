@@ -71,6 +71,7 @@ async function setup(
   const damages: FoundDamage[] = [];
   const maintenance = new LogMaintenance({
     ...{ logs, clock, logger: recordingLogger(lines) },
+    topicName: () => 'orders',
     hosted: { replicas: () => drivers, find: (_topicId, partition) => drivers[partition] },
     onDamage: (_driver, damage) => void damages.push(damage),
     onRecoverable() {},
@@ -265,6 +266,7 @@ describe('LogMaintenance', () => {
       .filter(({ fields }) => fields?.['partition'] === 0)
       .map(({ event }) => event);
     expect(new Set(logged)).toEqual(new Set(['compaction-blocked']));
+    for (const { fields } of lines) expect(fields).toMatchObject({ topic: 'orders' });
     expect(maintenance.compaction.backlog()).toMatchObject([{ isBlocked: true }]);
   });
 
