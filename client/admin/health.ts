@@ -113,12 +113,12 @@ function describeRepair({ nodeId, replicas, state, reason }: RepairStatus): stri
 
 function emptyBrokerNotes({ brokers }: ClusterInfo): string[] {
   const hasSurplus = brokers.some(({ state, replicas }) => state === 'active' && replicas > 1);
-  return brokers.flatMap(({ nodeId, state, replicas }) => {
+  return brokers.flatMap(({ nodeId, state, degraded, replicas }) => {
     if (replicas > 0) return [];
     const finding = `Broker ${nodeId} has no replicas.`;
     if (state === 'fenced')
       return [`${finding} If it is gone for good, run "highwater cluster remove ${nodeId}".`];
-    if (state !== 'active' || !hasSurplus) return [];
+    if (state !== 'active' || degraded !== undefined || !hasSurplus) return [];
     return [`${finding} Run "highwater cluster spread" to give it a share.`];
   });
 }

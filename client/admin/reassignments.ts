@@ -132,19 +132,24 @@ export async function fetchSpreadPlan(
   options?: SpreadOptions,
 ): Promise<SpreadPlan> {
   const view = await fetchView(context, options);
-  const [reports, maxBytes] = await Promise.all([
+  const [{ brokers }, reports, maxBytes] = await Promise.all([
+    context.calls.call(adminService.describeCluster, {}, options),
     fetchLogReports(context, options),
     fetchMaxBytes(context.calls, view, options),
   ]);
+  // A degraded broker would leave the ISR again, after a healthy copy had been dropped for it.
+  const degraded = brokers
+    .filter((broker) => broker.degraded !== undefined)
+    .map(({ nodeId }) => nodeId);
   const plan = planSpread(
-    toPlannerInput(view, hasOrExpectsLeader, reports, maxBytes),
+    toPlannerInput(view, degraded, hasOrExpectsLeader, reports, maxBytes),
     options?.ignoreSizes,
   );
   const allHaveLeaders = sortedTopics(view).every(({ partitions }) =>
     partitions.every(hasOrExpectsLeader),
   );
   if (plan.moves.length > 0 || allHaveLeaders) return { ...plan, leaderless: [] };
-  const idealMoves = planSpread(toPlannerInput(view, () => true)).moves;
+  const idealMoves = planSpread(toPlannerInput(view, degraded, () => true)).moves;
   const leaderless = idealMoves.filter(({ topic, partition }) => {
     const found = view.topicsByName.get(topic)?.partitions[partition];
     return found !== undefined && !hasOrExpectsLeader(found);
@@ -176,6 +181,7 @@ async function fetchMaxBytes(
 
 function toPlannerInput(
   view: ClusterView,
+  degraded: readonly NodeId[],
   hasSource: typeof hasOrExpectsLeader,
   reports?: Awaited<ReturnType<typeof fetchLogReports>>,
   maxBytes?: ReadonlyMap<NodeId, number>,
@@ -188,7 +194,7 @@ function toPlannerInput(
         rack,
         machine,
         maxBytes: maxBytes?.get(nodeId),
-        isServing: !fenced && !draining,
+        isServing: !fenced && !draining && !degraded.includes(nodeId),
       })),
     topics: sortedTopics(view).map(({ topicId, name, partitions }) => {
       const sizes = largestSizes(reports?.get(topicId)?.values() ?? []);

@@ -25,7 +25,7 @@ export interface PlannedMove {
 export interface BrokerBalance {
   /** Node ID. */
   readonly nodeId: NodeId;
-  /** False if the broker is fenced, drained or being removed. It then receives nothing. */
+  /** False if the broker is fenced, degraded, drained or being removed. It then receives nothing. */
   readonly isServing: boolean;
   /** Current number of replicas. */
   readonly replicas: number;

@@ -137,6 +137,11 @@ function printConclusion(
     output.print(
       'Only counts were weighed, because no broker reported the size of some partitions.',
     );
+  for (const { nodeId, isServing } of brokers)
+    if (!isServing)
+      output.print(
+        `Broker ${nodeId} was skipped: it is fenced, degraded, drained or being removed.`,
+      );
   if (leaderless.length === 0) return output.print(successMessage);
   output.note(
     `The cluster is not balanced: ${abbreviateList(leaderless.map(formatPartition))} cannot be reassigned without a leader. Run "highwater cluster elect --leaderless --dry-run" to inspect the replicas.`,

@@ -174,3 +174,21 @@ it('a spread plan weighs the sizes that brokers report', { tags: 'slow' }, async
   expect(again.moves).toEqual([]);
   expect(again.brokers[0]?.bytes).toBeCloseTo(1_400_000, -4);
 });
+
+it('spreads nothing onto a degraded broker until it is restored', { tags: 'slow' }, async () => {
+  const { cluster, client, run, replicasAfter, notes } = await start(oneController, 0);
+  await run(client.admin.createTopic({ name: 'u', assignment: [[1, 2, 4]] }));
+  const disk = cluster.node(3)?.disk;
+  if (!disk) throw new Error('expected node 3');
+  const targets = async () => (await run(client.admin.planSpread())).moves.flatMap(({ to }) => to);
+  disk.capacityBytes = disk.usedBytes;
+  await replicasAfter(5_000);
+  expect(cluster.image.brokers.get(nodeId(3))?.degradation).toBeDefined();
+  expect(await targets()).not.toContain(3);
+  expect(await notes()).toBe('');
+
+  disk.capacityBytes = 2 ** 40;
+  await replicasAfter(40_000);
+  expect(await targets()).toContain(3);
+  expect(await notes()).toContain('highwater cluster spread');
+});

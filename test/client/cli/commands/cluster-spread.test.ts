@@ -164,7 +164,8 @@ describe('highwater cluster spread', () => {
 
   it('reports a rejected reassignment and continues with the others', async () => {
     afterPlanning(() => cluster.fence(3));
-    const { code, err } = await spread('--moves 1');
+    const { code, out, err } = await spread('--moves 1');
+    expect(out).toContain('Broker 3 was skipped');
     expect(err).toContain('\nskipped: a broker is fenced\n');
     expect(assignments().filter((assignment) => assignment === '2,1')).toHaveLength(3);
     expect(code).toBe(0);
