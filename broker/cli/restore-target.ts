@@ -148,7 +148,9 @@ export class ClientRestoreTarget implements RestoreTarget {
     for (const { name } of topicDefaultSettings) {
       const value = saved.get(brokerSettingName(name));
       if (value === undefined || value === current.get(name)) continue;
-      if (isEmpty && !current.has(name)) set.set(brokerSettingName(name), value);
+      if (name === 'default.replication.factor' && Number(value) > this.machineCount)
+        onMissing(`the topic default ${name}=${value}, because this cluster has too few machines`);
+      else if (isEmpty && !current.has(name)) set.set(brokerSettingName(name), value);
       else
         onMissing(
           `the topic default ${name}=${value}, because this cluster has its own topics or default; restored topics keep their values, and "highwater topic defaults" sets it for all`,

@@ -186,6 +186,22 @@ it("a restore changes neither its topics' inherited settings nor those of existi
   expect(await configOf('existing')).toMatchObject({ 'retention.ms': 604_800_000 });
 });
 
+it('a restore does not adopt a default replication factor that the cluster cannot meet', {
+  tags: 'slow',
+}, async () => {
+  const bucket = join(root, 'wide');
+  {
+    await using lost = await open(bucket);
+    await lost.hw.admin.alterTopicDefaults({ 'default.replication.factor': 3 });
+    await lost.hw.admin.createTopic({ name: 'orders', replicationFactor: 1, config: remote });
+    await bucketShows(bucket, /orders/);
+  }
+  await using cluster = await open(join(root, 'narrow'));
+  const { output } = await cluster.run(`cluster restore --from file://${bucket}`);
+  expect(output).toContain('Missing: the topic default default.replication.factor=3');
+  await cluster.hw.admin.createTopic({ name: 'later' });
+});
+
 describe('in a cluster that is in use', () => {
   let bucket: string;
   let cluster: Awaited<ReturnType<typeof open>>;
