@@ -3,6 +3,7 @@
 import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
 import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
+import { isCausedByDiskHang } from '../../proto/runtime/disk-hang.ts';
 import { loadSettings, parseSettings } from '../main/config.ts';
 import { checkDataFormat } from '../main/data-format.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
@@ -93,9 +94,17 @@ export async function serve(
       error: failure,
     });
     runtime.flushLog();
+    if (isCausedByDiskHang(failure)) killProcess();
     // The failed component may keep the event loop alive. The next start recovers as after a crash.
     process.exit(exitCodes.failed);
   }
   runtime.flushLog();
   return exitCodes.ok;
+}
+
+/** Ends the process without waiting for its I/O threads, which `process.exit` would join. */
+function killProcess(): never {
+  process.kill(process.pid, 'SIGKILL');
+  // Only the first process of a container gets here, because it ignores its own signals.
+  process.abort();
 }

@@ -4,6 +4,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
+import { DiskHang } from '../../proto/runtime/disk-hang.ts';
 import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
@@ -119,7 +120,8 @@ export function createBaseContext(options: StorageOptions): BaseContext {
       logger.warn('storage-stalled', 'A disk write or flush is stalled. Check the disk.', { ms });
     },
     onDead: (ms) => {
-      onFatal(new HighwaterError('STORAGE_ERROR', `the disk has not responded for ${ms} ms`));
+      const cause = new DiskHang(`the disk has not responded for ${ms} ms`);
+      onFatal(new HighwaterError('STORAGE_ERROR', cause.message, { cause }));
     },
   });
   const handles = new HandlePool(fs, limits.maxIdleHandles);

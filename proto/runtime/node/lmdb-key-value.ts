@@ -28,6 +28,7 @@ import { type Database, open, type RootDatabase } from 'lmdb';
 import { HighwaterError } from '../../model/errors.ts';
 import { invariant } from '../../model/invariant.ts';
 import type { Clock } from '../clock.ts';
+import { DiskHang } from '../disk-hang.ts';
 import {
   checkKey,
   type KeyRange,
@@ -90,7 +91,7 @@ class LmdbKeyValueStore implements KeyValueStore {
   #flushing: Promise<void> | undefined;
   #state: 'open' | 'closed' = 'open';
   /** A failure is permanent: no later flush is attempted. */
-  #hasFailed = false;
+  #firstFailure: HighwaterError | undefined;
 
   constructor(
     directory: string,
@@ -148,7 +149,7 @@ class LmdbKeyValueStore implements KeyValueStore {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
     await this.#flushing;
-    if (this.#hasFailed) return; // Closing could wait on a hung flush, and the process is exiting.
+    if (this.#firstFailure !== undefined) return; // Closing could wait on a hung flush, and the process is exiting.
     await this.#environment.close();
     syncPath(join(this.#directory, dataFile));
   }
@@ -158,8 +159,8 @@ class LmdbKeyValueStore implements KeyValueStore {
     while (this.#pending.length > 0) {
       const group = this.#pending;
       this.#pending = [];
-      const failure = this.#hasFailed ? this.#failure() : await this.#flush(group);
-      if (failure !== undefined) this.#hasFailed = true;
+      const failure = this.#firstFailure !== undefined ? this.#failure() : await this.#flush(group);
+      this.#firstFailure ??= failure;
       for (const { resolve, reject } of group) {
         if (failure === undefined) resolve();
         else reject(failure);
@@ -183,7 +184,7 @@ class LmdbKeyValueStore implements KeyValueStore {
       // for the flush completion to be delivered.
       let timer = clock.after(timeoutMs / 2, () => {
         timer = clock.after(timeoutMs / 2, () =>
-          resolve(this.#failure(new Error(`flush timed out after ${timeoutMs} ms`))),
+          resolve(this.#failure(new DiskHang(`flush timed out after ${timeoutMs} ms`))),
         );
       });
       void flushed.then((failure) => {
@@ -229,7 +230,7 @@ class LmdbKeyValueStore implements KeyValueStore {
   }
 
   #checkOpen(): void {
-    if (this.#hasFailed) throw this.#failure();
+    if (this.#firstFailure !== undefined) throw this.#failure();
     if (this.#state === 'closed') {
       throw new HighwaterError('CLOSED', `key-value store ${this.#directory} is closed`);
     }
@@ -240,7 +241,9 @@ class LmdbKeyValueStore implements KeyValueStore {
       cause === undefined
         ? 'the store is unusable after an earlier failure'
         : HighwaterError.from(cause).message;
-    return new HighwaterError('STORAGE_ERROR', `commit ${this.#directory}: ${reason}`, { cause });
+    return new HighwaterError('STORAGE_ERROR', `commit ${this.#directory}: ${reason}`, {
+      cause: cause ?? this.#firstFailure,
+    });
   }
 }
 

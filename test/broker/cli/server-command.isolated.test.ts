@@ -2,10 +2,10 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { closeSync, existsSync, mkdirSync, openSync, writeSync } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { serve, serverCommand } from '../../../broker/cli/server-command.ts';
 import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
@@ -88,10 +88,10 @@ describe('highwater server with a failing data disk', () => {
     }
   });
 
-  it('exits with 1 if the disk hangs during shutdown', { tags: 'slow' }, async () => {
+  it('kills itself if the disk hangs during shutdown', { tags: 'slow' }, async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-failing-'));
-    const exit = vi.spyOn(process, 'exit').mockImplementation((code) => {
-      throw new Error(`ended with ${code}`);
+    const kill = vi.spyOn(process, 'kill').mockImplementation((_, signal) => {
+      throw new Error(`ended with ${signal}`);
     });
     const storage = new MemoryKeyValueStorage();
     const settings = singleNodeConfig(data, { 'disk-stall-ms': '1000' });
@@ -102,8 +102,8 @@ describe('highwater server with a failing data disk', () => {
       stop.abort();
     };
     const served = serve(settings, runtime, { signal: stop.signal, output: { value } });
-    await expect(served).rejects.toThrow('ended with 1');
-    exit.mockRestore();
+    await expect(served).rejects.toThrow('ended with SIGKILL');
+    kill.mockRestore();
     await rm(data, { recursive: true });
   });
 
@@ -128,41 +128,58 @@ describe('highwater server with a failing data disk', () => {
   });
 });
 
+/** Runs a server process until it is ready, sends it SIGTERM, and returns how it ended. */
+async function startAndStop({ log = '/dev/null', preload = '', stallMs = 10_000 }) {
+  const root = await mkdtemp(join(tmpdir(), 'highwater-process-'));
+  const [grpc, peer, http] = await freePorts(3);
+  const settings = {
+    data: join(root, 'data'),
+    quorum: `1@127.0.0.1:${peer}`,
+    listen: `127.0.0.1:${grpc}`,
+    'peer-listen': `127.0.0.1:${peer}`,
+    'http-listen': `127.0.0.1:${http}`,
+    'disk-stall-ms': String(stallMs),
+  };
+  const flags = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
+  await writeFile(join(root, 'preload.cjs'), preload);
+  const logFile = openSync(log, 'w');
+  const node = spawn(process.execPath, ['-r', './preload.cjs', builtCommand, 'server', ...flags], {
+    cwd: root,
+    stdio: ['ignore', 'ignore', logFile],
+  });
+  closeSync(logFile);
+  const ended = once(node, 'exit');
+  onTestFinished(async () => {
+    node.kill('SIGKILL');
+    await ended;
+    await rm(root, { recursive: true });
+  });
+  const isReady = () =>
+    fetch(`http://127.0.0.1:${http}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(
+      (response) => response.ok,
+      () => false,
+    );
+  await expect.poll(isReady).toBe(true);
+  node.kill('SIGTERM');
+  return ended;
+}
+
 describe('highwater server process', () => {
   it.skipIf(!existsSync('/dev/full'))(
     'serves and shuts down cleanly when its log output is on a full disk',
     { tags: 'slow' },
     async () => {
-      const data = await mkdtemp(join(tmpdir(), 'highwater-full-log-'));
-      const [grpc, peer, http] = await freePorts(3);
-      const settings = {
-        data,
-        quorum: `1@127.0.0.1:${peer}`,
-        listen: `127.0.0.1:${grpc}`,
-        'peer-listen': `127.0.0.1:${peer}`,
-        'http-listen': `127.0.0.1:${http}`,
-      };
-      const flags = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
-      const log = openSync('/dev/full', 'w');
-      const node = spawn(process.execPath, [builtCommand, 'server', ...flags], {
-        stdio: ['ignore', 'ignore', log],
-      });
-      closeSync(log);
-      const ended = once(node, 'exit');
-      const isReady = () =>
-        fetch(`http://127.0.0.1:${http}/readyz`, { signal: AbortSignal.timeout(1_000) }).then(
-          (response) => response.ok,
-          () => false,
-        );
-      try {
-        await expect.poll(isReady).toBe(true);
-        node.kill('SIGTERM');
-        expect(await ended).toEqual([0, null]);
-      } finally {
-        node.kill('SIGKILL');
-        await ended;
-        await rm(data, { recursive: true });
-      }
+      expect(await startAndStop({ log: '/dev/full' })).toEqual([0, null]);
     },
   );
+
+  it('ends although its I/O threads never return', { tags: 'slow' }, async () => {
+    // Opening a pipe that has no writer blocks a thread, as a hung disk does.
+    const preload = `
+      require('node:child_process').execSync('mkfifo pipe');
+      process.on('SIGTERM', () => {
+        for (let i = 0; i < 128; i++) require('node:fs').open('pipe', () => {});
+      });`;
+    expect(await startAndStop({ preload, stallMs: 1_000 })).toEqual([null, 'SIGKILL']);
+  });
 });
