@@ -11,7 +11,7 @@ import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
@@ -48,6 +48,7 @@ interface ClusterListener {
   openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void>;
   /** Called with the latest image when `openReplicas` resolves, and with every later one. */
   updateReplicas(image: MetadataImage): void;
+  hasCopiedBacklog(replica: TopicIdPartition): boolean;
   onLease(isHeld: boolean): void;
   onActiveController(): void;
   /** Called after the image, the lease or the active controller has changed. */
@@ -135,6 +136,8 @@ export class ClusterMember {
     if (membership.isFenced) return ['fenced: waiting for the controller to unfence this broker'];
     // A lost lease is deliberately not a reason. Reads and acks=all writes still work, and a load
     // balancer that dropped every broker at once would turn a lost quorum into an outage.
+    // A sidelined replica catches up without any change in the metadata.
+    if (this.#degradedFor !== undefined) this.#catchUp?.onImage(this.image);
     return this.#catchUp?.reasons() ?? [];
   }
 
@@ -204,7 +207,9 @@ export class ClusterMember {
     if (this.#replicas !== 'closed' || brokerEpoch === undefined) return;
     if (!this.#registration.isCoveredBy(image)) return;
     this.#replicas = 'opening';
-    this.#catchUp = new StartupCatchUp(this.#options.nodeId, image);
+    this.#catchUp = new StartupCatchUp(this.#options.nodeId, image, (replica) =>
+      this.#listener.hasCopiedBacklog(replica),
+    );
     this.#listener.openReplicas(image, brokerEpoch).then(
       () => {
         this.#replicas = 'open';

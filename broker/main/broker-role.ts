@@ -112,6 +112,8 @@ export class BrokerRole {
         },
         openReplicas: (image, brokerEpoch) => this.#openReplicas(image, brokerEpoch),
         updateReplicas: (image) => this.#replicaManager?.apply(image),
+        hasCopiedBacklog: ({ topicId, partition }) =>
+          this.#replicaManager?.find(topicId, partition)?.hasCopiedBacklog === true,
         onLease: (isHeld) => this.#replicaManager?.leaseChanged(isHeld),
         onActiveController: () => this.#controllerChannel.activeChanged(),
         onChange: () => this.metadata.notify(),

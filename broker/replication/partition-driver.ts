@@ -27,6 +27,7 @@ import { missesMarker } from '../storage/core/transaction-index.ts';
 import type { LogFailure, PartitionLog } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
 import type { AppendProduced, Effect, PartitionEvent, ProduceResult } from './core/effects.ts';
+import { hasCopiedBacklog } from './core/follower.ts';
 import type { Input, ProducerVerdict } from './core/inputs.ts';
 import { isFollowerBehindLogStart, joinWindowMs } from './core/joining.ts';
 import { needsTicks } from './core/leader.ts';
@@ -244,6 +245,10 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   get isUnderMinIsr(): boolean {
     const { role } = this.state;
     return role.kind === 'leader' && isBelowMinIsr(this.state, role);
+  }
+
+  get hasCopiedBacklog(): boolean {
+    return hasCopiedBacklog(this.state);
   }
 
   get isSemiSyncDegraded(): boolean {

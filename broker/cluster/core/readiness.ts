@@ -23,6 +23,7 @@ import type { NodeId, StorageId, TopicIdPartition } from '../../../proto/model/i
 /** Tracks the replicas that have not been in their ISR since the broker started. */
 export class StartupCatchUp {
   readonly #self: NodeId;
+  readonly #hasCopiedBacklog: (replica: TopicIdPartition) => boolean;
   #behind: readonly TopicIdPartition[];
   /**
    * How many of those partitions have a leader or are about to elect one. The others may need nodes
@@ -31,8 +32,13 @@ export class StartupCatchUp {
   #blockingCount = 0;
 
   /** `image` must contain the broker's registration. */
-  constructor(self: NodeId, image: MetadataImage) {
+  constructor(
+    self: NodeId,
+    image: MetadataImage,
+    hasCopiedBacklog: (replica: TopicIdPartition) => boolean,
+  ) {
     this.#self = self;
+    this.#hasCopiedBacklog = hasCopiedBacklog;
     this.#behind = Array.from(partitionsOn(image, self), ({ topic, partition }) => ({
       topicId: topic.topicId,
       partition: partition.partition,
@@ -50,8 +56,9 @@ export class StartupCatchUp {
       if (topic === undefined || state === undefined) return false;
       if (!isBehind(topic, state, this.#self)) return false;
       // A sidelined replica is kept out of the ISR, and rejoins when the next node stops. It cannot
-      // do that while its disk is full.
-      if (!isFull && isSidelined(image, { topic, partition: state }, this.#self)) return false;
+      // do that while its disk is full, or while it is still refilling, which can itself slow a disk.
+      const canRejoin = !isFull && this.#hasCopiedBacklog({ topicId, partition });
+      if (canRejoin && isSidelined(image, { topic, partition: state }, this.#self)) return false;
       if (state.leader !== undefined || canElectFromIsr(state)) this.#blockingCount++;
       return true;
     });

@@ -79,6 +79,7 @@ export function onOpenResponse(
       state.followedUncleanEpoch = state.metadata?.uncleanEpoch;
       role.phase = 'started';
       role.epochStart = response.epochStart;
+      role.startWatermark = response.watermark;
       raiseWatermark(state, response.watermark, effects);
       maybeVerify(state, role.epoch, role.epochStart, effects);
       return report(state, role, effects);
@@ -172,6 +173,12 @@ function recopyTransactions(state: PartitionState, role: Follower, effects: Effe
 function continuesLog({ log }: PartitionState, { baseOffset, epochs }: Replicated): boolean {
   const last = log.end > 0 ? epochAt(log.history, offset(log.end - 1)) : undefined;
   return baseOffset === log.end && (epochs[0]?.epoch ?? Infinity) >= (last ?? -1);
+}
+
+/** Whether the replica has stored everything that was committed when its stream started. */
+export function hasCopiedBacklog({ role, log }: PartitionState): boolean {
+  if (role.kind !== 'follower' || role.phase !== 'started') return false;
+  return log.stored >= (role.startWatermark ?? Infinity);
 }
 
 /** Marks the stream as closed. The log is kept and compared again when it reopens. */

@@ -244,4 +244,6 @@ export interface Follower {
   stream: number;
   /** The leader's log end offset at its election, known from the `start` response. */
   epochStart: Offset | undefined;
+  /** The leader's high watermark in the latest `start` response. */
+  startWatermark?: Offset;
 }

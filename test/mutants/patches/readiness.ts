@@ -67,6 +67,12 @@ export const readinessMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'readiness/ignore-backlog',
+    rule: 'B4.20',
+    breaks: 'A degraded broker is ready while its replicas are still empty.',
+    patches: [{ file, find: 'this.#hasCopiedBacklog({ topicId, partition })', replace: 'true' }],
+  },
+  {
     name: 'readiness/ignore-full-disk',
     rule: 'B4.20',
     breaks: 'A broker is ready although its replicas cannot rejoin when the next node stops.',

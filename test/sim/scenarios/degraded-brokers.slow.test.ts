@@ -154,6 +154,20 @@ describe('a broker with a slow disk', () => {
     expect(s.world.reached.has('shutdown-timed-out')).toBe(false);
   });
 
+  it('is not ready after a restart until it has stored the records that it missed', async () => {
+    const s = await start(dedicated, { 'degrade-after-ms': '1000' });
+    const node = s.node(3);
+    const storedEnds = () => [...node.replicas].map(({ state }) => state.log.stored);
+    const isReady = () => node.running?.broker?.readiness().length === 0;
+    node.kill();
+    await s.writeMs();
+    node.slowDown(3_000);
+    node.start();
+    await s.time.runUntil(isReady, 120_000);
+    expect(storedEnds()).toEqual([2, 2, 2]);
+    expect([isReady(), s.isrSizes()]).toEqual([true, [2, 2, 2]]);
+  });
+
   it('stays in every ISR that needs it, leads only what it must, and gets no new partitions', async () => {
     const s = await withSlowBroker();
     const { admin } = s.client;

@@ -59,7 +59,7 @@ function withFullDisk(image: MetadataImage, isOnProbation: boolean): MetadataIma
 
 /** Whether node 3 is ready at each image, having started at the first. */
 function readyAt(first: MetadataImage, ...later: readonly MetadataImage[]): boolean[] {
-  const catchUp = new StartupCatchUp(self, first);
+  const catchUp = new StartupCatchUp(self, first, () => true);
   return [first, ...later].map((image) => {
     catchUp.onImage(image);
     return catchUp.reasons().length === 0;
@@ -107,6 +107,10 @@ export const readinessCases: Readonly<Record<string, () => void>> = {
   },
   'a broker whose disk is still full waits for its replicas'() {
     deepStrictEqual(readyAt(withFullDisk(withIsr([1, 2]), false)), [false]);
+  },
+  'a degraded broker waits for a replica that is still refilling'() {
+    const catchUp = new StartupCatchUp(self, withFullDisk(withIsr([1, 2]), true), () => false);
+    match(catchUp.reasons().join(), /catching up/);
   },
   'a broker on probation is ready, and stays so when another broker fails'() {
     const behind = withIsr([1, 2]);
