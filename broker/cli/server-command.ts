@@ -106,5 +106,8 @@ export async function serve(
 function killProcess(): never {
   process.kill(process.pid, 'SIGKILL');
   // Only the first process of a container gets here, because it ignores its own signals.
+  // Removing a last listener restores the default action. aws-crt's crash handlers would hang too.
+  for (const name of ['SIGABRT', 'SIGSEGV'])
+    process.on(name, () => undefined).removeAllListeners(name);
   process.abort();
 }
