@@ -174,6 +174,22 @@ interface RecoveryOutcome {
   readonly fallbackReason: string | undefined;
 }
 
+/** Logs a truncation before it is made. After a crash in between, the next recovery finds no trace. */
+function warnOfTruncation(
+  { logger }: LogContext,
+  { key, files, tail, verdict, fallbackReason }: RecoveryOutcome,
+  keptPaths: readonly string[],
+): void {
+  logger.warn('log-tail-truncated', 'Recovery is truncating a log to its last valid batch.', {
+    log: logName(key),
+    verdict,
+    logEndOffset: tail.end.offset,
+    bytesTruncated: files.reduce((sum, file) => sum + file.bytes - bytesBelow(file, tail.end), 0),
+    reason: tail.reason ?? fallbackReason,
+    keptPaths,
+  });
+}
+
 /** Copies any corrupt bytes, truncates and flushes the files, and commits the new metadata. */
 async function commitRecovery(
   context: LogContext,
@@ -183,6 +199,7 @@ async function commitRecovery(
   const { key, known, files: before, tail, verdict } = outcome;
   const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
   const keptPaths = verdict === 'damaged' ? await keepCopyFrom(logFolder, tail.end, kept) : [];
+  if (verdict !== 'whole') warnOfTruncation(context, outcome, keptPaths);
   // Corruption below the scanned range is still on disk, and only its marker gets it truncated.
   const hasEarlierDamage = known.damage !== undefined && known.damage.at < tail.start.offset;
   const damage =

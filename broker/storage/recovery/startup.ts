@@ -187,11 +187,6 @@ async function recoverLogs(
       hadMissingFiles: gone.has(logName(key)),
     });
     reports.push(report);
-    if (report.verdict === 'whole') return;
-    context.logger.warn('log-tail-truncated', 'Recovery truncated a log to its last valid batch.', {
-      log: logName(key),
-      ...report,
-    });
   });
   return reports;
 }
