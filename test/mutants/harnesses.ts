@@ -24,6 +24,7 @@ import type * as Partition from '../scenario/replication/random-partition-run.ts
 import type * as Transcript from '../scenario/replication/transcript.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
+import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
@@ -186,6 +187,14 @@ export const harnesses: readonly Harness[] = [
         `B3.16 ${count} records were acknowledged, but the logs end at ${ends.join(', ')}`,
       );
     }),
+  },
+  {
+    name: 'damaged-leader',
+    areas: ['replication'],
+    lastSeed: 1,
+    load: loader<typeof DamagedLeader>('test/sim/scenarios/damaged-leader.ts', (module) =>
+      module.expectRepairFromElr('all', 'flipped bit'),
+    ),
   },
   {
     name: 'kafka-sequences',

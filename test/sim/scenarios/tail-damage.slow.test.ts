@@ -1,10 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { type TailDamage, tailDamageKinds } from '../cluster/tail-damage.ts';
+import { damageBelowCheckpoint, expectRepairFromElr, padded } from './damaged-leader.ts';
 import { readAfterSemiSyncWrite, replicatedTopic } from './replicated-topic.ts';
-
-/** Each value fills most of a segment, so that the last one has a segment of its own. */
-const padded = (value: string): string => value.padEnd(3_000);
 
 /**
  * Acknowledges two records, kills all brokers, and restarts only the leader, with a damaged log.
@@ -31,43 +29,11 @@ async function damagedLeaderReturns(acks: Acks, damage: TailDamage, config = {})
   return scene;
 }
 
-/**
- * Damages a leader's log below its checkpoint, where recovery does not look, and restarts it. Its
- * followers stay down. They lack the last record, so the damaged log is the longest.
- */
-async function damageBelowCheckpoint(acks: Acks, damage: TailDamage) {
-  const scene = await replicatedTopic({
-    'segment.bytes': damage === 'missing segment' ? '4096' : '65536',
-  });
-  const { time, leader, follower, laggard, send } = scene;
-  await send(padded('first'), acks);
-  laggard.kill();
-  await send(padded('precious'), acks);
-  await time.advance(1_000);
-  follower.kill();
-  await send('unreplicated', 'leader');
-  await time.advance(20_000);
-  leader.kill();
-  leader.damageLogTails(damage);
-  leader.start();
-  await time.advance(1_000);
-  return scene;
-}
-
 describe('a leader whose log is damaged below the last checkpoint', () => {
   describe.each(['all', 'semi-sync'] as const)('at acks=%s', (acks) => {
-    it.each(tailDamageKinds)('is repaired from an ELR member after a %s', async (damage) => {
-      const scene = await damageBelowCheckpoint(acks, damage);
-      const { time, cluster, follower, laggard, send, readAll } = scene;
-      follower.start();
-      laggard.start();
-      await time.advance(2_000);
-      await send('second', acks);
-      await time.advance(60_000);
-      const values = (await readAll()).map((value) => value.trim());
-      expect(values).toEqual(['first', 'precious', 'second']);
-      expect(cluster.isFullyReplicated).toBe(true);
-    });
+    it.each(tailDamageKinds)('is repaired from an ELR member after a %s', (damage) =>
+      expectRepairFromElr(acks, damage),
+    );
   });
 
   it('lets a follower be elected after an append fails', async () => {
