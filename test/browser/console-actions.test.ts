@@ -252,7 +252,7 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await press(page, 'Kill the leader');
     await expectText(page, `${row} .cell-chips`, /×.*★|★.*×/);
     await page.goto(`${proxy.address}/#/groups/sample-billing`);
-    await expectText(page, '[aria-label="Members"]', 'sample-traffic127.0.0.1');
+    await expectText(page, '[aria-label="Members"]', 'sample-trafficnative127.0.0.1');
     await page.goBack();
     await press(page, 'Stop traffic');
     await expectText(page, '[data-tile="lost"] .tile-value', /^0$/);
