@@ -33,11 +33,12 @@ export class Progress {
     const end = this.#second + 1;
     const results = Array.from(this.#activeSeconds, ([name, seconds]) => {
       const percent = Math.floor((100 * seconds.size) / end);
-      const stall = Math.max(
-        ...[...seconds, end].map((second, index, all) => second - (all[index - 1] ?? -1) - 1),
-      );
+      const marks = [...seconds, end];
+      const stalls = marks.map((second, index) => second - (marks[index - 1] ?? -1) - 1);
+      const stall = Math.max(...stalls);
+      const endedAgo = end - (marks[stalls.indexOf(stall)] ?? end);
       return {
-        text: `${name} active in ${percent} % of seconds, longest stall ${stall} s`,
+        text: `${name} active in ${percent} % of seconds, longest stall ${stall} s, until ${endedAgo} s before the end`,
         isStuck: percent < minActivePercent || stall > maxStallSeconds,
       };
     });
