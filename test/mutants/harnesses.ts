@@ -4,12 +4,13 @@
  */
 import { deepStrictEqual, ok } from 'node:assert';
 import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import type * as Lease from '../broker/cluster/core/random-lease-run.ts';
 import type * as Readiness from '../broker/cluster/core/readiness-cases.ts';
 import type * as Group from '../broker/coordinator/group/core/commit-simulation.ts';
 import type * as Failovers from '../broker/coordinator/group/failover-run.ts';
 import type * as Migration from '../broker/coordinator/group/migration-run.ts';
+import type * as Leaderless from '../broker/replication/leader/leaderless-replica.ts';
 import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
 import type * as Producer from '../client/producer/core/randomized-producer.ts';
@@ -25,6 +26,7 @@ import type * as Transcript from '../scenario/replication/transcript.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
+import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
@@ -115,6 +117,21 @@ export const harnesses: readonly Harness[] = [
       },
     ),
   },
+  {
+    name: 'leaderless-replica',
+    areas: ['degradation'],
+    lastSeed: 1,
+    load: loader<typeof Leaderless>(
+      'test/broker/replication/leader/leaderless-replica.ts',
+      (module) => module.expectRepairSourceNoticed(),
+    ),
+  },
+  scenarioHarness<typeof Degraded>('degradation', 'test/sim/scenarios/degraded-brokers.ts', [
+    (module) => module.expectFullFollowerDeletes(1n),
+    (module) => module.expectNeededReplicaJoins(),
+    (module) => module.expectWritesRecover('the active controller', 300),
+    (module) => module.expectSlowVoterSuffices(),
+  ]),
   {
     name: 'lease',
     areas: ['lease'],
@@ -313,6 +330,20 @@ export function getHarness(name: string): Harness {
   if (harness !== undefined) return harness;
   const known = harnesses.map((candidate) => candidate.name).join(', ');
   throw new Error(`unknown harness "${name}"; expected one of ${known}`);
+}
+
+/** A harness named after its file, whose seed selects one of its scenarios. */
+function scenarioHarness<Module>(
+  area: string,
+  path: string,
+  scenarios: readonly ((module: Module) => unknown)[],
+): Harness {
+  return {
+    name: basename(path, '.ts'),
+    areas: [area],
+    lastSeed: scenarios.length,
+    load: loader<Module>(path, (module, seed) => scenarios[seed - 1]?.(module)),
+  };
 }
 
 function partitionHarness(name: string, options: Partial<Partition.RandomRunOptions>): Harness {

@@ -202,4 +202,76 @@ export const degradationMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'degradation/short-join-window',
+    rule: 'B3.23',
+    breaks: 'A slow replica that is needed never catches up with the high watermark.',
+    patches: [
+      {
+        file: 'broker/replication/core/joining.ts',
+        find: 'Math.max(joinWindowMs, metadata.settings.maxLagTimeMs)',
+        replace: 'joinWindowMs',
+      },
+    ],
+  },
+  {
+    name: 'degradation/no-wait-for-slow-voter',
+    rule: 'B3.26',
+    breaks: 'A majority that needs a slow voter cannot keep a leader.',
+    patches: [
+      {
+        file: 'controller/raft/core/step-context.ts',
+        find: 'input.slack ?? noSlack',
+        replace: 'noSlack',
+      },
+    ],
+  },
+  {
+    name: 'degradation/slow-controller-stays',
+    rule: 'B3.26',
+    breaks: 'The active controller keeps its role although its disk is slow.',
+    patches: [
+      {
+        file: 'broker/main/controller-role.ts',
+        find: 'if (successor === undefined) return;',
+        replace: 'return;',
+      },
+    ],
+  },
+  {
+    name: 'degradation/full-follower-stays-closed',
+    rule: 'B3.27',
+    breaks: 'A follower that a full disk has stopped never hears of deletions.',
+    patches: [
+      {
+        file: 'broker/replication/log-maintenance.ts',
+        find: '() => this.#reopenForDeletions()',
+        replace: '() => undefined',
+      },
+    ],
+  },
+  {
+    name: 'degradation/append-before-deleting',
+    rule: 'B3.27',
+    breaks: 'A full follower stops at its first append, before it applies a deletion.',
+    patches: [
+      {
+        file: 'broker/replication/follower/replica-receiver.ts',
+        find: 'this.#followLogStart(slot, response.logStart);',
+        replace: ';',
+      },
+    ],
+  },
+  {
+    name: 'degradation/stale-leaderless-replica',
+    rule: 'B3.28',
+    breaks: 'A failed replica keeps waiting for a broker that has returned.',
+    patches: [
+      {
+        file: 'broker/replication/leader/leader-refresher.ts',
+        find: 'driver.state.metadata?.leader === undefined',
+        replace: 'false',
+      },
+    ],
+  },
 ];

@@ -1,84 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { invariant } from '../../../proto/model/invariant.ts';
-import type { ClusterSwarm } from '../cluster/swarm.ts';
-import { connectClient, createCluster, createScraper } from './setup.ts';
-
-const both = 'broker,controller';
-const combined = [both, both, both] as const;
-const dedicated = ['broker', 'broker', 'broker', 'controller'] as const;
-const reserveBytes = 8 * 1024 * 1024;
-const normalMs = 50;
-
-/** Starts a cluster with default timing, in which each of three brokers leads one partition. */
-async function start(roles: ClusterSwarm['roles'], settings: Record<string, string> = {}) {
-  const { world, cluster } = createCluster(roles, {
-    ...{ sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 },
-    bounds: { reserveBytes },
-    coordinators: { partitions: 3, segmentBytes: 1 << 20 },
-    settings,
-  });
-  const { time } = world;
-  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
-  for (const each of cluster.nodes) each.start();
-  await time.advance(3_000);
-  const client = await run(connectClient(cluster));
-  const assignment = [
-    [1, 2, 3],
-    [2, 3, 1],
-    [3, 1, 2],
-  ];
-  await run(client.admin.createTopic({ name: 't', assignment }));
-  const producer = client.producer();
-  const write = async (): Promise<number> => {
-    const startMs = time.now();
-    await Promise.all(
-      [0, 1, 2].map((partition) => producer.send({ topic: 't', partition, value: 'v' })),
-    );
-    return time.now() - startMs;
-  };
-  await run(write());
-  const states = (name = 't') =>
-    cluster
-      .partitions()
-      .filter(({ topic }) => topic.name === name)
-      .map(({ state }) => state);
-  return {
-    world,
-    cluster,
-    time,
-    run,
-    client,
-    states,
-    node(id: number) {
-      const found = cluster.node(id);
-      invariant(found !== undefined, 'the node must exist');
-      return found;
-    },
-    /** The latency of one write to every partition. */
-    writeMs: () => run(write()),
-    /** Writes twice a second without waiting. */
-    async load(forMs: number, check?: () => void): Promise<void> {
-      for (let ms = 0; ms < forMs; ms += 50) {
-        if (ms % 500 === 0) write().catch(() => undefined);
-        await time.advance(50);
-        check?.();
-      }
-    },
-    leaders: () => states().map(({ leader }) => leader),
-    isrSizes: () => states().map(({ isr }) => isr.length),
-    degradation: (id: number) => cluster.image.brokers.get(nodeId(id))?.degradation,
-    problems: async () => (await run(client.admin.health())).problems.join('\n'),
-  };
-}
-
-async function withSlowBroker(roles: ClusterSwarm['roles'] = dedicated) {
-  const s = await start(roles);
-  s.node(3).slowDown(1_500);
-  await s.load(16_000);
-  expect(s.isrSizes()).toEqual([2, 2, 2]);
-  return s;
-}
+import {
+  combined,
+  dedicated,
+  expectFullFollowerDeletes,
+  expectNeededReplicaJoins,
+  expectSlowVoterSuffices,
+  expectWritesRecover,
+  normalMs,
+  reserveBytes,
+  start,
+  withSlowBroker,
+} from './degraded-brokers.ts';
+import { createScraper } from './setup.ts';
 
 describe('a broker with a slow disk', () => {
   it.each([
@@ -86,16 +20,7 @@ describe('a broker with a slow disk', () => {
     ['a standby controller', 8_000],
     ['the active controller', 300],
     ['the active controller', 1_500],
-  ])('stops delaying writes within 15 s if it is %s and flushes take %i ms', async (role, ms) => {
-    const s = await start(combined);
-    const active = s.cluster.activeController?.id ?? 0;
-    const slow = role.includes('active') ? active : (active % 3) + 1;
-    s.node(slow).slowDown(ms);
-    await s.load(15_000);
-    expect(await s.writeMs()).toBeLessThan(normalMs);
-    expect(s.cluster.activeController?.id).not.toBe(slow);
-    expect(s.world.reached.has('leadership-transfer-cancelled')).toBe(false);
-  });
+  ])('stops delaying writes within 15 s if it is %s and flushes take %i ms', expectWritesRecover);
 
   it('is degraded by a flush that never completes, before that fences it', async () => {
     const s = await start(combined, { 'disk-stall-ms': '60000' });
@@ -125,23 +50,10 @@ describe('a broker with a slow disk', () => {
     expect(s.leaders()).toEqual([1, 2, 3]);
   });
 
-  it('rejoins, and keeps the quorum working, when the active controller dies', async () => {
-    const s = await withSlowBroker(combined);
-    expect(s.cluster.activeController?.id).toBe(1);
-    // A commit of the key-value store takes two flushes, far more than the election timeout.
-    s.node(3).storage.flushMs = 3_000;
-    s.node(1).kill();
-    await s.load(25_000);
-    expect(s.states().map(({ isr }) => isr.toSorted((a, b) => a - b).join())).toEqual([
-      '2,3',
-      '2,3',
-      '2,3',
-    ]);
-    await s.writeMs();
-    s.node(1).start();
-    await s.load(10_000);
-    expect(await s.writeMs()).toBeLessThan(normalMs);
-  });
+  it(
+    'rejoins, and keeps the quorum working, when the active controller dies',
+    expectSlowVoterSuffices,
+  );
 
   it('rejoins before another broker stops, so that a rolling restart keeps min ISR', async () => {
     const s = await withSlowBroker();
@@ -188,12 +100,7 @@ describe('a broker with a slow disk', () => {
     expect(s.isrSizes()).toEqual([3, 3, 3]);
   });
 
-  it('lets a reassignment that depends on it finish under load', async () => {
-    const s = await withSlowBroker();
-    await s.run(s.client.admin.reassignPartition({ topic: 't', partition: 0 }, [3, 2]));
-    await s.load(15_000);
-    expect(s.states()[0]).toMatchObject({ leader: 2, replicas: [3, 2], isr: [2, 3] });
-  });
+  it('lets a reassignment that depends on it finish under load', expectNeededReplicaJoins);
 
   it.each([
     ['every disk is slow', [1, 2, 3], {}],
@@ -232,17 +139,9 @@ describe('a broker with a full disk', () => {
   it.each([
     ['some', 1n],
     ['all', 5n],
-  ])('still deletes %s of its records when the leader does', async (_, before) => {
-    const s = await start(dedicated);
-    await s.writeMs();
-    const { disk } = s.node(3);
-    disk.capacityBytes = disk.usedBytes + reserveBytes / 2;
-    await s.load(5_000);
-    await s.run(s.client.admin.deleteRecords({ topic: 't', partition: 2, before }));
-    await s.time.advance(11_000);
-    const replica = [...s.node(3).replicas].find(({ partition }) => partition === 2);
-    expect(replica?.log.startOffset).toBe(Number(before));
-  });
+  ])('still deletes %s of its records when the leader does', (_, before) =>
+    expectFullFollowerDeletes(before),
+  );
 });
 
 describe('a broker that keeps losing its lease', () => {

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { refreshBatchSize } from '../../../../broker/replication/leader/leader-refresher.ts';
-import { hasRepairSource } from '../../../../broker/replication/log-maintenance.ts';
 import type { PartitionDriver } from '../../../../broker/replication/partition-driver.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
@@ -13,6 +12,7 @@ import {
   topicWith,
 } from '../../../proto/metadata/metadata-builders.ts';
 import { createManager } from '../support/manager-fixture.ts';
+import { expectRepairSourceNoticed } from './leaderless-replica.ts';
 
 const count = 2 * refreshBatchSize + 50;
 
@@ -88,25 +88,5 @@ describe('adding a returning broker to many ISRs', () => {
 });
 
 describe('a failed replica of a leaderless partition', () => {
-  it('learns that the broker to repair from has returned', async () => {
-    const { world, manager } = await createManager();
-    const cluster = clusterOf(1, 2);
-    const one = {
-      nodeId: nodeId(1),
-      brokerEpoch: cluster.brokers.get(nodeId(1))?.brokerEpoch ?? brokerEpoch(0),
-    };
-    const partition = state([2, 1], {
-      leader: undefined,
-      electionCause: 'resigned',
-      isr: nodes(2),
-      elr: nodes(1),
-    });
-    const image = after(after(cluster, record('brokerFenced', one)), topicWith(partition));
-    await world.run(manager.start(image));
-    const replicas = [...manager.replicas()];
-    for (const replica of replicas) replica.step({ kind: 'log-failed' });
-    expect(replicas.map(hasRepairSource)).toEqual([false]);
-    manager.apply(after(image, record('brokerUnfenced', one)));
-    expect(replicas.map(hasRepairSource)).toEqual([true]);
-  });
+  it('learns that the broker to repair from has returned', expectRepairSourceNoticed);
 });
