@@ -9,6 +9,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { PartitionRef, TopicRef } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { attributeActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
@@ -104,8 +105,10 @@ export class Admission {
   /** Authenticates a request and creates its context. Throws like `identify`. */
   admit(request: IncomingRequest): RequestContext {
     const { connection, timeoutMs, signal, soon } = request;
+    const principal = this.identify(request);
+    attributeActivity(principal.name);
     return {
-      principal: this.identify(request),
+      principal,
       connection,
       listener: request.listener,
       deadlineMs: this.#clock.now() + timeoutMs,

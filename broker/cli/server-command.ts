@@ -13,6 +13,7 @@ import { answerSupervisor, inheritedSettings, reportStartFailure } from '../main
 import { planShards, rejectOrphanedShards } from '../main/shards/layout.ts';
 import { supervise } from '../main/shards/supervisor.ts';
 import { tuneGarbageCollector } from '../main/v8-tuning.ts';
+import { monitorTicks } from '../metrics/tick-monitor.ts';
 
 export const serverCommand: Command = {
   isService: true,
@@ -83,12 +84,14 @@ export async function serve(
 ): Promise<number> {
   tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
   const node = await startNode(config, runtime, signal);
+  const stopMonitoring = monitorTicks(runtime.logger);
   onStarted?.(node);
   const { grpc, peer, http } = node.addresses;
   output.value({ nodeId: node.nodeId, grpc, peer, http });
   // A failure can make shutdown hang, and a failed shutdown leaves ports open.
   const stopped = whenAborted(signal).then(() => node.stop());
   const failure = await Promise.race([node.failed, stopped.catch((caught: unknown) => caught)]);
+  stopMonitoring();
   if (failure !== undefined) {
     runtime.logger.error('node-failed', 'Fatal error; the node is exiting.', {
       error: failure,

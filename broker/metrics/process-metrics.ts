@@ -4,6 +4,7 @@ import { fileDescriptorUsage } from '../../proto/runtime/node/file-descriptors.t
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { monitorLoopDelay } from './loop-delay.ts';
 import type { MetricsRegistry, Sample } from './registry.ts';
+import { processTicks } from './tick-monitor.ts';
 
 /** One per process however many nodes it hosts, and on real time even if theirs is simulated. */
 let readLoopDelayMs: (() => number) | undefined;
@@ -15,6 +16,16 @@ export function addProcessMetrics(registry: MetricsRegistry): void {
     'highwater_event_loop_delay_p99_seconds',
     '99th percentile of event-loop delay since the last scrape.',
     () => readDelayMs() / 1_000,
+  );
+  registry.gauge(
+    'highwater_tick_cpu_max_seconds',
+    'CPU time of the longest event-loop tick since the node started.',
+    () => processTicks.maxCpuMs / 1_000,
+  );
+  registry.counter(
+    'highwater_long_ticks_total',
+    'Event-loop ticks that used over 100 ms of CPU, by the operation that took most of the tick.',
+    () => Array.from(processTicks.longTicks, ([operation, count]) => [{ operation }, count]),
   );
   registry.counter('process_cpu_seconds_total', 'User and system CPU time.', () => {
     const { user, system } = process.cpuUsage();

@@ -2,16 +2,18 @@
 import { asMaybeWritten, HighwaterError } from '../model/errors.ts';
 import { invariant } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
+import { beginActivity } from '../runtime/activity.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import type { BudgetAccount } from '../runtime/memory-budget.ts';
-import type {
-  RpcCallContext,
-  RpcStream,
-  RpcStreamHandlers,
-  StreamHandler,
-  StreamMethod,
-  UnaryHandler,
-  UnaryMethod,
+import {
+  methodLabel,
+  type RpcCallContext,
+  type RpcStream,
+  type RpcStreamHandlers,
+  type StreamHandler,
+  type StreamMethod,
+  type UnaryHandler,
+  type UnaryMethod,
 } from '../runtime/rpc.ts';
 import { estimateDecodedBytes } from './decoded-size.ts';
 import {
@@ -112,6 +114,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
 
   /** Separate from `serve`, whose suspended frame would retain the request longer than needed. */
   #start(): Promise<Response> {
+    beginActivity(methodLabel(this.#method));
     const bytes = this.#request;
     this.#request = undefined;
     if (bytes === undefined)
@@ -219,6 +222,7 @@ export class ServerStream<Request, Response>
   readonly #method: StreamMethod<Request, Response>;
   readonly #transport: ServerTransport;
   readonly #options: ServerStreamOptions;
+  readonly #label: string;
   readonly #outgoing: OutgoingMessages;
   readonly #incoming: IncomingMessages<Request>;
   #handlers: RpcStreamHandlers<Request> = { onMessage() {}, onClose() {} };
@@ -233,6 +237,7 @@ export class ServerStream<Request, Response>
     this.#method = method;
     this.#transport = transport;
     this.#options = options;
+    this.#label = methodLabel(method);
     this.#outgoing = new OutgoingMessages(transport, () =>
       this.#runHandler(() => this.#handlers.onDrain?.()),
     );
@@ -245,6 +250,7 @@ export class ServerStream<Request, Response>
 
   /** Runs the handler; it may send, end and cancel before it returns its own handlers. */
   start(handler: StreamHandler<Request, Response>): void {
+    beginActivity(this.#label);
     this.#runHandler(() => {
       this.#handlers = handler(this, this.#options.context);
     });
@@ -289,6 +295,7 @@ export class ServerStream<Request, Response>
   }
 
   onMessage(bytes: Buffer): void {
+    beginActivity(this.#label);
     this.#incoming.receive(bytes);
   }
 

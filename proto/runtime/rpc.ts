@@ -157,3 +157,8 @@ export interface RpcServer extends RpcRegistry {
 export interface RpcConnector {
   connect(address: string, purpose: string): RpcChannel;
 }
+
+/** A method's name in metrics: `AdminService/CreateTopic` for `/highwater.v1.AdminService/CreateTopic`. */
+export function methodLabel({ path }: { readonly path: string }): string {
+  return path.slice(path.lastIndexOf('.') + 1);
+}

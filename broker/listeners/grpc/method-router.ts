@@ -1,10 +1,12 @@
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { checkCallTarget } from '../../../proto/rpc/call-target.ts';
-import type {
-  RpcCallContext,
-  RpcRegistry,
-  StreamMethod,
-  UnaryMethod,
+import { attributeActivity } from '../../../proto/runtime/activity.ts';
+import {
+  methodLabel,
+  type RpcCallContext,
+  type RpcRegistry,
+  type StreamMethod,
+  type UnaryMethod,
 } from '../../../proto/runtime/rpc.ts';
 import type { Admission, IncomingRequest } from '../../api/admission.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../../api/request.ts';
@@ -39,8 +41,7 @@ export class MethodRouter {
     method: UnaryMethod<Request, Response>,
     handle: (context: RequestContext, request: Request) => Promise<NoInfer<Response>>,
   ): void {
-    // `/highwater.v1.AdminService/CreateTopic` has the metric label `AdminService/CreateTopic`.
-    const name = method.path.slice(method.path.lastIndexOf('.') + 1);
+    const name = methodLabel(method);
     this.#registry.unary(method, (request, call) =>
       this.#admission.serve(name, this.#accept(call), (context) => handle(context, request)),
     );
@@ -64,6 +65,7 @@ export class MethodRouter {
       );
       return {
         onMessage(message) {
+          attributeActivity(context.principal.name);
           const request = binding.decode(message);
           if (request !== undefined) session.onRequest(request);
         },

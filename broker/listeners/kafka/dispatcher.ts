@@ -16,6 +16,7 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schem
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
+import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
 import type { RequestContext } from '../../api/request.ts';
@@ -91,6 +92,7 @@ export class Dispatcher {
         'MESSAGE_TOO_LARGE',
         `a ${route.api.name} request has ${frame.length} bytes, but the limit is ${limits.maxRpcMessageBytes}; split the request`,
       );
+    beginActivity(`Kafka/${route.api.name}`);
     const call = { route, header, request: readRequest(route.api, version, reader) };
     const response = route.handler.isPipelined ? this.#runPipelined(call) : this.#runAlone(call);
     return {

@@ -16,6 +16,7 @@
  * no connection starves.
  */
 import { limits } from '../../model/limits.ts';
+import { bindActivity } from '../../runtime/activity.ts';
 import type { Clock } from '../../runtime/clock.ts';
 
 /** Runs `work` now, or queues it if this tick's time budget is spent. */
@@ -107,7 +108,7 @@ class FairScheduler {
     this.#queues.set(connection, queue);
     // A light user goes first, but cannot save up more than one tick's budget.
     queue.usedMs = Math.max(queue.usedMs, this.#baselineMs - limits.rpcTimeSliceMs);
-    queue.tasks.push({ run: work, ticket: this.#tickets++ });
+    queue.tasks.push({ run: bindActivity(work), ticket: this.#tickets++ });
     this.#waiting.add(queue);
     this.#waitingCount++;
   }

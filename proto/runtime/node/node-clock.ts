@@ -1,4 +1,6 @@
 /** The system clock. */
+
+import { bindActivity } from '../activity.ts';
 import type { Clock, Timer } from '../clock.ts';
 
 /** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
@@ -9,7 +11,7 @@ export const nodeClock: Clock = {
   wall: () => Date.now(),
   after: (ms, callback) => startTimer(performance.now() + ms, callback),
   soon: (callback) => {
-    setImmediate(callback);
+    setImmediate(bindActivity(callback));
   },
 };
 

@@ -1,0 +1,49 @@
+/**
+ * Labels the work on the event loop, so that a long tick can be logged with its cause.
+ *
+ * A label lasts until the next one, or until the current callback and its microtasks end. The system
+ * clock's `soon` carries it into the next slice. It is lost across I/O, unless `keepActivity` restores it.
+ *
+ * The state is global because a process has one event loop. Labels never affect behaviour, and do
+ * nothing without a tracker, as in clients and simulations.
+ */
+export interface Activity {
+  /** A metric label, so it must not come from client input. */
+  readonly operation: string;
+  principal: string | undefined;
+}
+
+export interface ActivityTracker {
+  readonly current: Activity | undefined;
+  enter(activity: Activity): void;
+}
+
+let tracker: ActivityTracker | undefined;
+
+export function trackActivities(next: ActivityTracker | undefined): void {
+  tracker = next;
+}
+
+export function beginActivity(operation: string, principal?: string): void {
+  tracker?.enter({ operation, principal });
+}
+
+/** Names the client of the current activity, which is unknown while its request is decoded. */
+export function attributeActivity(principal: string): void {
+  if (tracker?.current !== undefined) tracker.current.principal = principal;
+}
+
+/** Returns a callback that continues the current activity. */
+export function bindActivity(callback: () => void): () => void {
+  const activity = tracker?.current;
+  if (activity === undefined) return callback;
+  return () => {
+    tracker?.enter(activity);
+    callback();
+  };
+}
+
+/** Continues the current activity once `waiting` settles. */
+export function keepActivity<Result>(waiting: Promise<Result>): Promise<Result> {
+  return tracker?.current === undefined ? waiting : waiting.finally(bindActivity(() => undefined));
+}
