@@ -3,12 +3,14 @@
  * the node-wide memory limits and request metrics. A broker has one, shared by all listeners.
  */
 
+import { createHash } from 'node:crypto';
 import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
 import { operationsByResourceType, type ResourceType } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { PartitionRef, TopicRef } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import type { RouteOwner } from '../../proto/model/users.ts';
 import { attributeActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
@@ -135,6 +137,11 @@ export class Admission {
     } catch {
       return undefined;
     }
+  }
+
+  /** The callers that a stored principal stands for, with their current roles. */
+  resolve(owner: RouteOwner): Caller[] {
+    return this.#access.resolve(owner).map((principal) => ({ principal }));
   }
 
   /** Admits a unary request, runs `handle`, and records the latency under `method`. */
@@ -370,6 +377,23 @@ export function checkClientName(
   if (index < 0) return;
   const message = `the ${label} contains the control character ${JSON.stringify(name[index])} at index ${index}`;
   throw new HighwaterError('INVALID_REQUEST', message, { details });
+}
+
+/**
+ * Replaces a client's request ID with one that only this principal can produce, for this kind of
+ * request (rule S71). Otherwise, whoever used an ID first could suppress another principal's change,
+ * and whoever repeated one could read its response.
+ */
+export function scopeRequestId<Request extends { readonly requestId?: string | undefined }>(
+  { principal }: Caller,
+  kind: string,
+  request: Request,
+): Request {
+  if (!request.requestId) return request;
+  checkClientName('request ID', request.requestId, 0);
+  const scope = [principal.name, principal.isSuperUser === true, kind, request.requestId];
+  const requestId = createHash('sha256').update(JSON.stringify(scope)).digest('base64url');
+  return { ...request, requestId };
 }
 
 /** Checks the name of a group or queue. The error says so, because Kafka has a code for this case. */

@@ -219,7 +219,7 @@ export class ClientRestoreTarget implements RestoreTarget {
   }
 
   /** Unlike CreateQueue, this adds no default settings. */
-  async #createQueue({ name, config }: RecordValue<'queueChanged'>): Promise<void> {
+  async #createQueue({ name, config, routeOwner }: RecordValue<'queueChanged'>): Promise<void> {
     const unchanged = { name, set: new Map<string, string>(), reset: [] };
     await this.#change(queueService.alterQueue, unchanged).catch((error: unknown) => {
       if (HighwaterError.from(error).code !== 'UNKNOWN_QUEUE') throw error;
@@ -227,6 +227,7 @@ export class ClientRestoreTarget implements RestoreTarget {
         ...unchanged,
         set: config,
         createIfMissing: true,
+        routeOwner,
       });
     });
   }

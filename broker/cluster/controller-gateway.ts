@@ -4,7 +4,7 @@ import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts'
 import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
 import type { Quota } from '../../proto/model/quotas.ts';
 import type { RepairStatus } from '../../proto/model/repair.ts';
-import type { UserCredential } from '../../proto/model/users.ts';
+import type { RouteOwner, UserCredential } from '../../proto/model/users.ts';
 
 /** The requests that the API sends to the active controller. */
 export interface ControllerGateway {
@@ -123,9 +123,18 @@ interface AdminChanges {
   >;
   alterUser: Change<{ name: string; set: readonly UserCredential[]; remove: readonly string[] }>;
   alterQuota: Change<Quota & { validateOnly: boolean }>;
-  createQueue: Change<{ name: string; config: ReadonlyMap<string, string>; validateOnly: boolean }>;
+  createQueue: Change<{
+    name: string;
+    config: ReadonlyMap<string, string>;
+    validateOnly: boolean;
+    routeOwner?: RouteOwner | undefined;
+  }>;
   alterQueue: Change<
-    Omit<SettingChanges, 'lists'> & { name: string; createIfMissing?: boolean | undefined }
+    Omit<SettingChanges, 'lists'> & {
+      name: string;
+      createIfMissing?: boolean | undefined;
+      routeOwner?: RouteOwner | undefined;
+    }
   >;
   deleteQueue: Change<{ name: string }>;
   drainBroker: Change<{ nodeId: NodeId; undo: boolean }, { leadersLeft: number }>;

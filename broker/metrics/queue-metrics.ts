@@ -40,6 +40,11 @@ export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void
       ],
     ]),
   );
+  registry.gauge(
+    'highwater_queue_blocked_dead_letters',
+    'Dead records that a queue keeps because it cannot write to its dead-letter topic.',
+    from((_, leader) => [[{}, leader.blockedDeadLetters]]),
+  );
   registry.counter(
     'highwater_queue_events_total',
     'Records of a queue, by event: delivered, accepted, retried, abandoned (the lock expired or the worker left), dead, or dropped (deleted while unfinished).',

@@ -1,6 +1,6 @@
 /** Copies dead records to a queue's dead-letter topic, with the headers that our consumers use. */
 
-import { topicNamed } from '../../proto/metadata/image.ts';
+import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { totalLength } from '../../proto/model/buffer-retention.ts';
 import {
   deadLetterHeaderPrefix,
@@ -13,7 +13,6 @@ import { type PartitionNumber, partitionNumber } from '../../proto/model/ids.ts'
 import { invariant } from '../../proto/model/invariant.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import type { QueueSettings } from '../../proto/model/queue-settings.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { PlainRecord } from '../../proto/records/record-writer.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
@@ -49,6 +48,7 @@ export class DeadLetterWriter {
   readonly #origin: Origin;
   readonly #source: RecordSource;
   readonly #options: DeadLetterWriterOptions;
+  #isFailing = false;
 
   constructor(origin: Origin, source: RecordSource, options: DeadLetterWriterOptions) {
     this.#origin = origin;
@@ -56,11 +56,25 @@ export class DeadLetterWriter {
     this.#options = options;
   }
 
+  /** Whether the last write failed. */
+  get isFailing(): boolean {
+    return this.#isFailing;
+  }
+
   /** Writes the first few letters with `acks=all`, and returns the offsets that need none any more. */
-  async write(
-    { topics, deadLetter: topic, copiesDeadRecords }: QueueSettings,
-    dying: readonly DyingRecord[],
-  ): Promise<Offset[]> {
+  async write(queue: QueueImage, dying: readonly DyingRecord[]): Promise<Offset[]> {
+    try {
+      const written = await this.#write(queue, dying);
+      this.#isFailing = false;
+      return written;
+    } catch (caught) {
+      this.#isFailing = true;
+      throw caught;
+    }
+  }
+
+  async #write(queue: QueueImage, dying: readonly DyingRecord[]): Promise<Offset[]> {
+    const { topics, deadLetter: topic, copiesDeadRecords } = queue.settings;
     const deaths = new Map(dying.map((record) => [record.offset, record]));
     if (topic === undefined) return [...deaths.keys()];
     // Workers can receive from any topic, but the copy was authorized only for the listed ones.
@@ -88,15 +102,16 @@ export class DeadLetterWriter {
     const isWritten =
       letters.length > 1 &&
       (await this.#append(
+        queue,
         topic,
         letters.map(([best]) => best),
       ));
-    if (!isWritten) for (const letter of letters) await this.#appendAnyForm(topic, letter);
+    if (!isWritten) for (const letter of letters) await this.#appendAnyForm(queue, topic, letter);
     return [...found, ...missing];
   }
 
-  async #appendAnyForm(topic: string, letter: Letter): Promise<void> {
-    for (const form of letter) if (await this.#append(topic, [form])) return;
+  async #appendAnyForm(queue: QueueImage, topic: string, letter: Letter): Promise<void> {
+    for (const form of letter) if (await this.#append(queue, topic, [form])) return;
     throw new HighwaterError(
       'INVALID_RECORD',
       `topic "${topic}" refuses even an empty dead letter; raise its max.message.bytes`,
@@ -104,8 +119,13 @@ export class DeadLetterWriter {
   }
 
   /** Returns false if the topic refuses these particular records. */
-  async #append(topic: string, records: readonly PlainRecord[]): Promise<boolean> {
+  async #append(
+    queue: QueueImage,
+    topic: string,
+    records: readonly PlainRecord[],
+  ): Promise<boolean> {
     const { metadata, log } = this.#options;
+    log.authorizeRoute(queue, this.#origin.topic);
     // A decompressed record can be too large even to forward.
     if (records.some((record) => payloadBytes(record) > limits.maxBatchBytes)) return false;
     const partition = partitionNumber(

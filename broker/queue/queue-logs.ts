@@ -1,5 +1,6 @@
 /** The interface from queues to the partition logs. `api/queue/broker-queue-logs.ts` implements it. */
 
+import type { QueueImage } from '../../proto/metadata/image.ts';
 import type { Failure } from '../../proto/model/failure.ts';
 import type { PartitionNumber, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
@@ -36,6 +37,8 @@ export interface LogAccess {
   decompress(bytes: Buffer, header: BatchHeader): Promise<Buffer>;
   /** Looks up an end of the log or a timestamp. A timestamp after the last record means `latest`. */
   findOffset(partition: TopicIdPartition, target: 'earliest' | 'latest' | number): Promise<Offset>;
+  /** Throws PERMISSION_DENIED unless the owner of the dead-letter route may copy from topic `source`. */
+  authorizeRoute(queue: QueueImage, source: string): void;
   /** Appends one batch with `acks=all`, whichever broker leads the partition. */
   append(
     partition: { readonly topic: string; readonly partition: PartitionNumber },

@@ -147,6 +147,11 @@ export class ShareLeader {
     return scan === 'running' ? undefined : scan;
   }
 
+  /** The number of dead records that are kept because their dead letters cannot be written. */
+  get blockedDeadLetters(): number {
+    return this.#deadLetters.isFailing ? (this.#share?.counts.dying ?? 0) : 0;
+  }
+
   /** Whether a worker could reserve a record of this kind. */
   offers(kind: 'ready' | 'suspects'): boolean {
     const share = this.#share;
@@ -390,7 +395,7 @@ export class ShareLeader {
   async #writeDeadLetters(share: SharePartition): Promise<void> {
     const dying = share.dying(deadLettersPerWrite);
     await this.commit();
-    const written = await this.#deadLetters.write(this.#queue.settings, dying);
+    const written = await this.#deadLetters.write(this.#queue, dying);
     this.update(() => share.onDeadLettersWritten(written));
   }
 

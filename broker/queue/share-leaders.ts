@@ -30,7 +30,7 @@ const taskFailures: Readonly<Record<ShareTask, string>> = {
   age: "Cannot read a queue's oldest record; retrying.",
   store: "Cannot store a queue's state; records in flight will be delivered again.",
   'dead-letters':
-    'Cannot write dead letters; retrying. Check that the dead-letter topic exists and accepts writes.',
+    "Cannot write dead letters; retrying. Check that the dead-letter topic exists and accepts writes from the route's owner.",
 };
 /** Failures that a worker can act on. Others concern `__queues` or a read, and would mislead it. */
 const workerErrors: readonly ErrorCode[] = [

@@ -5,6 +5,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { canonicalIpAddress, isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
 import type { NamedListener } from '../../proto/model/listeners.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { RouteOwner } from '../../proto/model/users.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../proto/runtime/logger.ts';
@@ -117,6 +118,13 @@ export class AccessControl {
       unwatchCredentials?.();
       unwatchAcls();
     };
+  }
+
+  /** Returns what a stored principal would be if it signed in now: nothing, if it was removed. */
+  resolve({ name, source, host, onBehalfOf }: RouteOwner): Principal[] {
+    return this.#authenticator
+      .find(name, source)
+      .map((identity) => ({ ...identity, host, onBehalfOf }));
   }
 
   /** A later connection may have the same `host:port`, and its login must be audited too. */
@@ -286,6 +294,10 @@ class ReplaceableAuthenticator implements Authenticator {
 
   authenticate(credentials: Credentials): Identity {
     return this.#current.authenticate(credentials);
+  }
+
+  find(name: string, source: string): readonly Identity[] {
+    return this.#current.find(name, source);
   }
 
   watch(credentials: Credentials, onChanged: () => void): () => void {

@@ -9,6 +9,8 @@ export interface Identity {
   readonly roles: readonly Role[];
   /** Bypasses all ACLs. It depends on the credentials, so having the same name is not enough. */
   readonly isSuperUser?: boolean;
+  /** Where the identity is defined. Absent if the cluster knows it only by its ACLs, as with OIDC. */
+  readonly source?: 'super-user' | 'users' | 'tokens-file';
 }
 
 /** An authenticated client. */
@@ -48,6 +50,11 @@ export interface Authenticator {
   /** Throws UNAUTHENTICATED if required credentials are missing or unknown. */
   authenticate(credentials: Credentials): Identity;
   /**
+   * Returns the identities of this name that `source` defines now, without any credentials. A tokens
+   * file can list several, with different roles.
+   */
+  find(name: string, source: string): readonly Identity[];
+  /**
    * Calls `onChanged` once if the credentials are revoked or their identity changes, so that
    * long-lived streams can be closed. Returns a function that stops watching. Absent if identities
    * never change.
@@ -66,4 +73,5 @@ const anonymous: Identity = { name: 'anonymous', roles: [], isSuperUser: true };
 export const openAuthenticator: Authenticator = {
   authenticate: ({ certificateSubject }) =>
     certificateSubject === undefined ? anonymous : { ...anonymous, name: certificateSubject },
+  find: () => [anonymous],
 };

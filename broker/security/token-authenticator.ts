@@ -46,6 +46,7 @@ export function tokenAuthenticator(text: string, acceptsCertificates = true): Au
       }
       return principal;
     },
+    find: (name) => entries.flatMap(({ principal }) => (principal.name === name ? principal : [])),
   };
 }
 
@@ -79,7 +80,9 @@ function parseLine(line: string, lineNumber: number): TokenEntry[] {
       `tokens file, line ${lineNumber}: expected "token principal role,role"; valid roles are ${validRoles}`,
     );
   }
-  return [{ line: lineNumber, digest: sha256(token), principal: { name, roles } }];
+  return [
+    { line: lineNumber, digest: sha256(token), principal: { name, roles, source: 'tokens-file' } },
+  ];
 }
 
 /** The last duplicate would win, and could grant more than the line that an operator reviews. */

@@ -80,6 +80,10 @@ export interface QueueWorkerInfo {
 
 /** A queue with its workers, and its counts in total and by partition. */
 export interface QueueInfo extends QueueSummary, JobCounts {
+  /** The principal that last set `topics` or `deadLetter`. Dead letters are written with its rights. */
+  readonly deadLetterOwner: string | undefined;
+  /** Why dead jobs stay in the queue, if that principal has lost a right. */
+  readonly deadLetterBlockedReason: string | undefined;
   /** The current workers. */
   readonly workers: readonly QueueWorkerInfo[];
   /** The partitions of the queue's topics. */
@@ -234,7 +238,8 @@ async function resetQueue(
   });
 }
 
-function toQueueInfo({ name, config, members, partitions }: DescribeQueueResponse): QueueInfo {
+function toQueueInfo(response: DescribeQueueResponse): QueueInfo {
+  const { name, config, members, partitions } = response;
   const known = partitions.flatMap(({ counts }) => counts ?? []);
   const isComplete = known.length === partitions.length;
   const total = (state: Exclude<keyof JobCounts, 'oldestAgeMs'>) =>
@@ -243,6 +248,8 @@ function toQueueInfo({ name, config, members, partitions }: DescribeQueueRespons
   return {
     name,
     settings: readQueueSettings(config),
+    deadLetterOwner: response.deadLetterOwner,
+    deadLetterBlockedReason: response.deadLetterBlockedReason,
     ready: total('ready'),
     inFlight: total('inFlight'),
     delayed: total('delayed'),

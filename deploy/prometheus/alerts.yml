@@ -121,6 +121,13 @@ groups:
           severity: warning
         annotations:
           summary: "Jobs were rejected or ran out of attempts. Read the dead letters, fix the cause, and run highwater queue redrive."
+      - alert: HighwaterDeadLettersBlocked
+        expr: sum by (queue) (highwater_queue_blocked_dead_letters) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A queue cannot write to its dead-letter topic, and keeps its dead jobs. Run highwater queue describe."
       - alert: HighwaterQueueJobsDropped
         expr: sum by (queue) (increase(highwater_queue_events_total{event='dropped'}[15m])) > 0
         for: 1m

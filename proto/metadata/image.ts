@@ -26,7 +26,7 @@ import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
 import { noDefaults } from '../model/topic-defaults.ts';
 import { readTopicSettings, type TopicSettings } from '../model/topic-settings.ts';
-import type { User } from '../model/users.ts';
+import type { RouteOwner, User } from '../model/users.ts';
 import { countMachines } from './machines.ts';
 import { PersistentMap } from './persistent-map.ts';
 import { normalizeTopicName } from './topic-name.ts';
@@ -102,6 +102,8 @@ export interface QueueImage {
   readonly config: ReadonlyMap<string, string>;
   /** All settings, parsed and with defaults applied. */
   readonly settings: QueueSettings;
+  /** Undefined without a dead-letter topic. */
+  readonly routeOwner?: RouteOwner | undefined;
 }
 
 /** Counts of the partitions that one broker hosts. */

@@ -63,3 +63,11 @@ function validateCredential(credential: UserCredential): string | undefined {
   if (storedKey.length === keyBytes && serverKey.length === keyBytes) return undefined;
   return `the keys of a ${mechanism} credential must have ${keyBytes} bytes`;
 }
+
+/** The principal that set a queue's dead-letter route. The fields are documented in `access.proto`. */
+export interface RouteOwner {
+  readonly name: string;
+  readonly source: string;
+  readonly host: string;
+  readonly onBehalfOf?: string | undefined;
+}

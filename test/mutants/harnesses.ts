@@ -25,6 +25,7 @@ import type * as Partition from '../scenario/replication/random-partition-run.ts
 import type * as Transcript from '../scenario/replication/transcript.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
+import type * as Authority from '../sim/scenarios/authority.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
@@ -309,6 +310,10 @@ export const harnesses: readonly Harness[] = [
       assertNoViolation(await module.simulateCluster(seed, { variants: ['tiered'], reduction }));
     }),
   },
+  scenarioHarness<typeof Authority>('access', 'test/sim/scenarios/authority.ts', [
+    (module) => module.expectRouteStops('write topic dead', 'grant'),
+    (module) => module.expectSeparateRequestIds(),
+  ]),
   {
     name: 'acl-simulator',
     areas: ['access'],

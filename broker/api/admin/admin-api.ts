@@ -31,7 +31,7 @@ import {
 } from '../../cluster/metadata-source.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import { type Admission, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
@@ -162,7 +162,7 @@ export class AdminApi {
         request as AdminChange<'createTopic' | 'alterTopic'>,
       );
     return admission.audited(context, kind, request, () =>
-      this.#options.controller.change(kind, request, context),
+      this.#options.controller.change(kind, scopeRequestId(context, kind, request), context),
     );
   }
 

@@ -33,7 +33,7 @@ import type { TransactionClaim } from '../../coordinator/transaction/participant
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { type Admission, checkClientName, checkGroupName } from '../admission.ts';
+import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import {
@@ -181,7 +181,7 @@ export class GroupApi {
       // A client that has given up may have committed a newer offset since.
       context.signal.throwIfAborted();
     }
-    if (this.#completed.has(request))
+    if (this.#completed.has(context, request))
       return request.offsets.map(({ topicId, partition }) => ({ topicId, partition }));
     const { transaction } = request;
     if (transaction !== undefined) {
@@ -196,7 +196,8 @@ export class GroupApi {
     const results = await (request.requestId
       ? this.#options.admission.audited(context, 'resetOffsets', request, commit)
       : commit());
-    if (results.every(({ failure }) => failure === undefined)) this.#completed.add(request);
+    if (results.every(({ failure }) => failure === undefined))
+      this.#completed.add(context, request);
     return results;
   }
 
@@ -302,11 +303,11 @@ export class GroupApi {
     const { group } = request;
     this.#authorize(context, 'delete', group);
     await this.#waitForMarkers(context, group);
-    if (this.#completed.has(request)) return;
+    if (this.#completed.has(context, request)) return;
     const existed = await admission.audited(context, 'deleteGroup', request, () =>
       coordinator.shardFor(group).delete(group),
     );
-    this.#completed.add(request);
+    this.#completed.add(context, request);
     if (!existed) throw unknownGroup(group);
   }
 
@@ -417,21 +418,19 @@ class CompletedRequests {
   readonly #keys = new Set<string>();
 
   /** Throws if the request ID is malformed. */
-  has(request: GroupChange): boolean {
-    checkClientName('request ID', request.requestId ?? '', 0);
-    return this.#keys.has(this.#key(request));
+  has(context: RequestContext, request: GroupChange): boolean {
+    return this.#keys.has(this.#key(context, request));
   }
 
-  add(request: GroupChange): void {
+  add(context: RequestContext, request: GroupChange): void {
     if (!request.requestId) return;
-    this.#keys.add(this.#key(request));
+    this.#keys.add(this.#key(context, request));
     const [oldest = ''] = this.#keys;
     if (this.#keys.size > limits.maxRememberedRequests) this.#keys.delete(oldest);
   }
 
-  /** Includes the group, so that a client of one group cannot suppress changes to another. */
-  #key({ group, requestId = '' }: GroupChange): string {
-    return `${group}\n${requestId}`;
+  #key(context: RequestContext, request: GroupChange): string {
+    return scopeRequestId(context, `group ${request.group}`, request).requestId ?? '';
   }
 }
 

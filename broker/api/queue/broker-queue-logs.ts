@@ -10,15 +10,17 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LogAccess, QueueLogs } from '../../queue/queue-logs.ts';
 import { queueCallTimeoutMs } from '../../queue/share-session.ts';
-import { brokerContext } from '../admission.ts';
+import { type Admission, brokerContext } from '../admission.ts';
 import type { FetchApi } from '../fetch/fetch-api.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, internalTopicFailure, noTopicId } from '../hosted-partitions.ts';
 import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { PlainRecordsApi } from '../plain/plain-records-api.ts';
 import type { RequestContext } from '../request.ts';
+import { routeBlockedReason } from './dead-letter-route.ts';
 
 interface Dependencies {
+  readonly admission: Admission;
   readonly clock: Clock;
   readonly partitions: HostedPartitions;
   readonly inspector: BatchInspector;
@@ -58,7 +60,7 @@ export function brokerQueueLogs(dependencies: Dependencies): QueueLogs {
 }
 
 function logAccess(
-  { fetch, inspector, offsets, plain }: Dependencies,
+  { admission, fetch, inspector, offsets, plain }: Dependencies,
   newContext: () => RequestContext,
 ): LogAccess {
   return {
@@ -89,6 +91,10 @@ function logAccess(
       const position = results[0]?.position ?? results[1]?.position;
       invariant(position !== undefined, 'a log has a latest offset');
       return position.offset;
+    },
+    authorizeRoute(queue, source) {
+      const reason = routeBlockedReason(admission, queue, [source]);
+      if (reason !== undefined) throw new HighwaterError('PERMISSION_DENIED', reason);
     },
     async append(partition, records) {
       const response = await plain.produce(newContext(), {

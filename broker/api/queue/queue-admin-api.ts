@@ -4,7 +4,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
-import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import type { QueueSettingName } from '../../../proto/model/queue-settings.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { AdminChange } from '../../cluster/controller-gateway.ts';
@@ -16,6 +16,7 @@ import { groupPage } from '../group/group-api.ts';
 import { type GroupSummary, summarizeGroup } from '../group/group-description.ts';
 import { quoteName } from '../hosted-partitions.ts';
 import type { RequestContext } from '../request.ts';
+import { claimRoute, routeBlockedReason } from './dead-letter-route.ts';
 import type { QueueMembershipApiOptions } from './queue-membership-api.ts';
 import { authorizeQueue, changeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
 
@@ -33,6 +34,8 @@ export interface PartitionProgress extends QueuePartitionStats {
 }
 
 export interface QueueDetails extends QueueListing {
+  readonly deadLetterOwner?: string | undefined;
+  readonly deadLetterBlockedReason?: string | undefined;
   readonly members: readonly AssignedShareMember[];
   readonly partitions: readonly PartitionProgress[];
 }
@@ -74,8 +77,16 @@ export class QueueAdminApi {
     request: AdminChange<'createQueue'>,
   ): Promise<{ revision: Revision }> {
     authorizeQueue(this.#options, context, 'alter-configs', request.name);
-    this.#authorizeRoute(context, request.config);
-    const result = await changeQueue(this.#options, context, 'createQueue', request);
+    const routeOwner = claimRoute(
+      this.#options.admission,
+      context,
+      request.config,
+      request.routeOwner,
+    );
+    const result = await changeQueue(this.#options, context, 'createQueue', {
+      ...request,
+      routeOwner,
+    });
     if (!request.validateOnly) await this.#initialize(request.name);
     return result;
   }
@@ -86,8 +97,11 @@ export class QueueAdminApi {
   ): Promise<{ revision: Revision }> {
     authorizeQueue(this.#options, context, 'alter-configs', request.name);
     const change = await this.#withWholeRoute(context, request);
-    this.#authorizeRoute(context, change.set);
-    const result = await changeQueue(this.#options, context, 'alterQueue', change);
+    const routeOwner = claimRoute(this.#options.admission, context, change.set, request.routeOwner);
+    const result = await changeQueue(this.#options, context, 'alterQueue', {
+      ...change,
+      routeOwner,
+    });
     if (!request.validateOnly && request.set.has('queue.topics'))
       await this.#initialize(request.name);
     return result;
@@ -160,8 +174,15 @@ export class QueueAdminApi {
       await this.#options.progress.initialize(name, added).catch(() => undefined);
       partitions = await this.partitions(context, name);
     }
+    const queue = await findQueue(this.#options, context, name);
+    const listing = this.#listing(context, queue);
+    const sources = [...new Set(partitions.map(({ topic }) => topic))];
     return {
-      ...this.#listing(context, await findQueue(this.#options, context, name)),
+      ...listing,
+      ...(listing.config.size > 0 && {
+        deadLetterOwner: queue.routeOwner?.name,
+        deadLetterBlockedReason: routeBlockedReason(this.#options.admission, queue, sources),
+      }),
       members,
       partitions,
     };
@@ -276,17 +297,6 @@ export class QueueAdminApi {
     return value === undefined
       ? { ...request, reset: [...reset, kept] }
       : { ...request, set: new Map([...set, [kept, value]]) };
-  }
-
-  /** A client that sets the route must be allowed to make the copies itself. */
-  #authorizeRoute(context: RequestContext, config: QueueImage['config']): void {
-    const { admission } = this.#options;
-    const { topics, deadLetter } = readQueueSettings(config);
-    for (const name of topics) admission.authorize(context, 'read', { kind: 'topic', name });
-    if (deadLetter === undefined) return;
-    admission.authorize(context, 'write', { kind: 'topic', name: deadLetter });
-    if (topics.length === 0)
-      admission.authorizeAllTopics(context, 'read', "list the queue's topics in queue.topics");
   }
 
   /** Fixes where the queue starts, so that it misses no record written before its first worker runs. */

@@ -16,7 +16,7 @@ import {
 } from '../../cluster/metadata-source.ts';
 import { requireQueue } from '../../queue/queue-progress.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { type Admission, checkGroupName } from '../admission.ts';
+import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
 import { type RequestContext } from '../request.ts';
 
 interface Dependencies {
@@ -58,7 +58,7 @@ export async function changeQueue<Kind extends QueueChangeKind>(
 ): Promise<{ revision: Revision }> {
   const { admission, controller, clock } = dependencies;
   const { revision } = await admission.audited(context, kind, request, () =>
-    controller.change(kind, request, context),
+    controller.change(kind, scopeRequestId(context, kind, request), context),
   );
   await waitForRevision(dependencies, revision, responseDeadline(context, clock), context.signal);
   return { revision };

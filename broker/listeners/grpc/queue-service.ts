@@ -16,10 +16,9 @@ export function registerQueueService(
     queues.reset(context, request).then(() => ({})),
   );
   router.unary(queueService.describeQueue, async (context, { name }) => {
-    const { config, members, partitions } = await queues.describe(context, name);
+    const { members, partitions, ...queue } = await queues.describe(context, name);
     return {
-      name,
-      config,
+      ...queue,
       members: members.map((entry) => ({
         ...entry,
         memberId: entry.memberId,

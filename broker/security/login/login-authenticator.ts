@@ -100,6 +100,13 @@ export class LoginAuthenticator implements Authenticator {
     throw new HighwaterError('UNAUTHENTICATED', 'the credentials have expired or were revoked');
   }
 
+  find(name: string, source: string): readonly Identity[] {
+    if (source === '') return [{ name, roles: [] }];
+    return source === 'tokens-file'
+      ? this.#options.tokensFile.find(name, source)
+      : this.passwords.find(name, source === 'super-user');
+  }
+
   watch(credentials: Credentials, onChanged: () => void): () => void {
     const { clock, tokensFile } = this.#options;
     const login = credentials.login ?? this.#cached(credentials.headers['authorization']);

@@ -82,7 +82,7 @@ export class Passwords {
     const isRevoked = (): boolean =>
       !isSuperUser && this.#stored(user, mechanism)?.storedKey.equals(storedKey) !== true;
     if (timingSafeEqual(storedKey, verifier.storedKey) && !isRevoked()) {
-      const identity: Identity = { name: user, roles: [], isSuperUser };
+      const identity = identityOf(user, isSuperUser);
       return { identity, mechanism: 'password', expiresAtMs: Number.POSITIVE_INFINITY, isRevoked };
     }
     if (source === 'not-loaded' || this.#options.image() === emptyImage)
@@ -90,6 +90,13 @@ export class Passwords {
         outcome: 'not-written',
       });
     throw new WrongPassword(source === 'decoy' ? undefined : user);
+  }
+
+  /** Returns the user's identity, unless it no longer exists. */
+  find(user: string, isSuperUser: boolean): Identity[] {
+    const { superUser, image } = this.#options;
+    const exists = isSuperUser ? user === superUser?.name : image().users.has(user);
+    return exists ? [identityOf(user, isSuperUser)] : [];
   }
 
   #stored(user: string, mechanism: string): UserCredential | undefined {
@@ -120,4 +127,8 @@ export class Passwords {
       );
     return this.#superUserCredentials.get(mechanism);
   }
+}
+
+function identityOf(name: string, isSuperUser: boolean): Identity {
+  return { name, roles: [], isSuperUser, source: isSuperUser ? 'super-user' : 'users' };
 }

@@ -159,12 +159,16 @@ export const queueDescribeCommand: Command = {
         signal,
         output,
       } = context;
-      const { settings, workers, partitions } = await admin.describeQueue(name, { signal });
+      const { settings, workers, partitions, deadLetterOwner, deadLetterBlockedReason } =
+        await admin.describeQueue(name, { signal });
       output.print(`Queue "${name}" has ${plural(workers.length, 'worker')}.`);
+      if (deadLetterBlockedReason !== undefined)
+        output.print(`Dead letters are blocked: ${deadLetterBlockedReason}.`);
       if (context.has('settings')) {
         const { backoff, from, ...rest } = settings;
         output.value({
           ...rest,
+          deadLetterOwner,
           backoffMs: backoff.minMs,
           maxBackoffMs: backoff.maxMs,
           from: typeof from === 'string' ? from : `-${from.agoMs}ms`,

@@ -23,7 +23,7 @@ import { diffSettings, editSettings, invalidEdit, type SettingEdits } from './se
 /** Unlike an implicitly created share group, such a queue starts at the earliest record by default. */
 export function decideCreateQueue(
   image: MetadataImage,
-  { name, config }: Pick<QueueImage, 'name' | 'config'>,
+  { name, config, routeOwner }: Pick<QueueImage, 'name' | 'config' | 'routeOwner'>,
   newQueueId: string,
 ): Outcome<undefined> {
   if (image.queues.has(name))
@@ -31,12 +31,17 @@ export function decideCreateQueue(
   if (!config.get('queue.topics'))
     return invalidEdit('queue.topics', `queue "${name}" needs at least one topic in queue.topics`);
   const set = new Map([['share.auto.offset.reset', 'earliest'], ...config]);
-  return decideAlterQueue(image, { name, set, reset: [], createIfMissing: true }, newQueueId);
+  return decideAlterQueue(
+    image,
+    { name, set, reset: [], createIfMissing: true, routeOwner },
+    newQueueId,
+  );
 }
 
 export function decideAlterQueue(
   image: MetadataImage,
-  request: SettingEdits & { readonly name: string; readonly createIfMissing?: boolean | undefined },
+  request: SettingEdits &
+    Pick<QueueImage, 'name' | 'routeOwner'> & { readonly createIfMissing?: boolean | undefined },
   newQueueId: string,
 ): Outcome<undefined> {
   const { name } = request;
@@ -53,12 +58,16 @@ export function decideAlterQueue(
   }
   const config = editSettings(before?.config ?? new Map(), request, queueSettings);
   if ('code' in config) return config;
-  if (before !== undefined && diffSettings(before.config, config) === undefined)
+  const settings = readQueueSettings(config);
+  const routeOwner =
+    settings.deadLetter === undefined ? undefined : (request.routeOwner ?? before?.routeOwner);
+  const keepsOwner = JSON.stringify(routeOwner) === JSON.stringify(before?.routeOwner);
+  if (before !== undefined && keepsOwner && diffSettings(before.config, config) === undefined)
     return decided(undefined);
   return (
-    checkTopics(image, before?.settings ?? defaultQueueSettings, readQueueSettings(config)) ??
+    checkTopics(image, before?.settings ?? defaultQueueSettings, settings) ??
     decided(undefined, [
-      record('queueChanged', { name, queueId: before?.queueId ?? newQueueId, config }),
+      record('queueChanged', { name, queueId: before?.queueId ?? newQueueId, config, routeOwner }),
     ])
   );
 }

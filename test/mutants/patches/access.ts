@@ -38,4 +38,28 @@ export const accessMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'access/route-outlives-rights',
+    rule: 'S70',
+    breaks: 'Dead letters are still written after the owner of their route was denied.',
+    patches: [
+      {
+        file: 'broker/queue/dead-letters.ts',
+        find: 'log.authorizeRoute(queue, this.#origin.topic);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'access/shared-request-ids',
+    rule: 'S71',
+    breaks: "One principal's request is taken for a retry of another's.",
+    patches: [
+      {
+        file: 'broker/api/admission.ts',
+        find: 'scope = [principal.name,',
+        replace: "scope = ['',",
+      },
+    ],
+  },
 ];

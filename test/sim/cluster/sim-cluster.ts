@@ -23,6 +23,7 @@ const tenant = { name: 'tenant', roles: [] };
 /** A client that sends any token is the tenant. All other workloads have the admin role. */
 const simAuthenticator: Authenticator = {
   authenticate: ({ headers }) => (headers['authorization'] === undefined ? operator : tenant),
+  find: (name) => [operator, tenant].filter((identity) => identity.name === name),
 };
 
 export interface PlacedPartition {

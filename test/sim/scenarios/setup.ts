@@ -24,6 +24,7 @@ export function createCluster(
       | 'bounds'
       | 'coordinators'
       | 'settings'
+      | 'usesAcls'
       | 'tiering'
       | 'hasRacks'
     >

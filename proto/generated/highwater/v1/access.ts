@@ -626,3 +626,50 @@ export const ListQuotasResponse = {
     return decodeMessage('ListQuotasResponse', bytes, (reader) => ListQuotasResponse.read(reader, reader.len));
   },
 };
+
+/** The principal on whose authority brokers copy a queue's dead records. Its rights are looked up
+ * again for each copy. */
+export interface RouteOwner {
+  readonly name: string;
+  /** Where the principal is defined: `super-user`, `users` or `tokens-file`. Empty if the cluster
+   * knows it only by its ACLs. */
+  readonly source: string;
+  /** The IP address that it connected from, for ACLs that name a host. */
+  readonly host: string;
+  /** The browser's IP address, if it used the web console. */
+  readonly onBehalfOf?: string | undefined;
+}
+
+export const RouteOwner = {
+  write(message: RouteOwner, writer: Writer): Writer {
+    if (message.name.length > 0) writer.uint32(10).string(message.name);
+    if (message.source.length > 0) writer.uint32(18).string(message.source);
+    if (message.host.length > 0) writer.uint32(26).string(message.host);
+    if (message.onBehalfOf !== undefined) writer.uint32(34).string(message.onBehalfOf);
+    return writer;
+  },
+  encode(message: RouteOwner): readonly Uint8Array[] {
+    return [RouteOwner.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RouteOwner {
+    let name_: string = '';
+    let source_: string = '';
+    let host_: string = '';
+    let onBehalfOf_: string | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: name_ = countValue(reader.string()); break;
+        case 18: source_ = countValue(reader.string()); break;
+        case 26: host_ = countValue(reader.string()); break;
+        case 34: onBehalfOf_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { name: name_, source: source_, host: host_, onBehalfOf: onBehalfOf_ };
+  },
+  decode(bytes: Uint8Array): RouteOwner {
+    return decodeMessage('RouteOwner', bytes, (reader) => RouteOwner.read(reader, reader.len));
+  },
+};

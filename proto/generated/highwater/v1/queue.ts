@@ -3,6 +3,7 @@ import { type Reader, Writer, applyBrand, beginNested, checkEnd, checkListLimit,
 import { type PartitionNumber, type TopicId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type Offset, type Revision, offset as makeOffset, revision as makeRevision } from '../../../model/offset.ts';
 import type { UnaryMethod } from '../../../runtime/rpc.ts';
+import { RouteOwner } from '../../highwater/v1/access.ts';
 import { TopicPartitions } from '../../highwater/v1/group.ts';
 
 export interface CreateQueueRequest {
@@ -12,6 +13,8 @@ export interface CreateQueueRequest {
   readonly config: ReadonlyMap<string, string>;
   /** Validates the request without creating the queue. */
   readonly validateOnly: boolean;
+  /** See AlterQueueRequest. */
+  readonly routeOwner?: RouteOwner | undefined;
 }
 
 export const CreateQueueRequest = {
@@ -20,6 +23,7 @@ export const CreateQueueRequest = {
     if (message.name.length > 0) writer.uint32(18).string(message.name);
     for (const [key, value] of message.config) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.validateOnly) writer.uint32(32).bool(message.validateOnly);
+    if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
     return writer;
   },
   encode(message: CreateQueueRequest): readonly Uint8Array[] {
@@ -30,6 +34,7 @@ export const CreateQueueRequest = {
     let name_: string = '';
     const config_: Map<string, string> = new Map();
     let validateOnly_: boolean = false;
+    let routeOwner_: RouteOwner | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -46,11 +51,12 @@ export const CreateQueueRequest = {
           checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
         }
         case 32: validateOnly_ = reader.bool(); break;
+        case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, config: config_, validateOnly: validateOnly_ };
+    return { requestId: requestId_, name: name_, config: config_, validateOnly: validateOnly_, routeOwner: routeOwner_ };
   },
   decode(bytes: Uint8Array): CreateQueueRequest {
     return decodeMessage('CreateQueueRequest', bytes, (reader) => CreateQueueRequest.read(reader, reader.len));
@@ -69,6 +75,9 @@ export interface AlterQueueRequest {
   readonly validateOnly?: boolean | undefined;
   /** Creates the queue instead of failing with UNKNOWN_QUEUE. */
   readonly createIfMissing?: boolean | undefined;
+  /** The owner of the dead-letter route that this request sets, by default the caller. A restore
+   * names the original owner, which needs permission to alter the cluster. */
+  readonly routeOwner?: RouteOwner | undefined;
 }
 
 export const AlterQueueRequest = {
@@ -80,6 +89,7 @@ export const AlterQueueRequest = {
     if (message.resetOthers !== undefined) writer.uint32(40).bool(message.resetOthers);
     if (message.validateOnly !== undefined) writer.uint32(48).bool(message.validateOnly);
     if (message.createIfMissing !== undefined) writer.uint32(56).bool(message.createIfMissing);
+    if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
     return writer;
   },
   encode(message: AlterQueueRequest): readonly Uint8Array[] {
@@ -93,6 +103,7 @@ export const AlterQueueRequest = {
     let resetOthers_: boolean | undefined = undefined;
     let validateOnly_: boolean | undefined = undefined;
     let createIfMissing_: boolean | undefined = undefined;
+    let routeOwner_: RouteOwner | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -112,11 +123,12 @@ export const AlterQueueRequest = {
         case 40: resetOthers_ = reader.bool(); break;
         case 48: validateOnly_ = reader.bool(); break;
         case 56: createIfMissing_ = reader.bool(); break;
+        case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, createIfMissing: createIfMissing_ };
+    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, createIfMissing: createIfMissing_, routeOwner: routeOwner_ };
   },
   decode(bytes: Uint8Array): AlterQueueRequest {
     return decodeMessage('AlterQueueRequest', bytes, (reader) => AlterQueueRequest.read(reader, reader.len));
@@ -327,6 +339,10 @@ export interface DescribeQueueResponse {
   readonly config: ReadonlyMap<string, string>;
   readonly members: readonly QueueMember[];
   readonly partitions: readonly QueuePartition[];
+  /** The principal that set the dead-letter route. Needs the same permission as `config`. */
+  readonly deadLetterOwner?: string | undefined;
+  /** Why dead records are kept instead of copied, if that principal lacks a permission. */
+  readonly deadLetterBlockedReason?: string | undefined;
 }
 
 export const DescribeQueueResponse = {
@@ -335,6 +351,8 @@ export const DescribeQueueResponse = {
     for (const [key, value] of message.config) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     for (const item of message.members) QueueMember.write(item, writer.uint32(26).fork()).ldelim();
     for (const item of message.partitions) QueuePartition.write(item, writer.uint32(34).fork()).ldelim();
+    if (message.deadLetterOwner !== undefined) writer.uint32(82).string(message.deadLetterOwner);
+    if (message.deadLetterBlockedReason !== undefined) writer.uint32(90).string(message.deadLetterBlockedReason);
     return writer;
   },
   encode(message: DescribeQueueResponse): readonly Uint8Array[] {
@@ -345,6 +363,8 @@ export const DescribeQueueResponse = {
     const config_: Map<string, string> = new Map();
     const members_: QueueMember[] = [];
     const partitions_: QueuePartition[] = [];
+    let deadLetterOwner_: string | undefined = undefined;
+    let deadLetterBlockedReason_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -361,11 +381,13 @@ export const DescribeQueueResponse = {
         }
         case 26: checkListLimit(members_.length, 'members'); members_.push(QueueMember.read(reader, beginNested(reader))); break;
         case 34: checkListLimit(partitions_.length, 'partitions', 120000); partitions_.push(QueuePartition.read(reader, beginNested(reader))); break;
+        case 82: deadLetterOwner_ = countValue(reader.string()); break;
+        case 90: deadLetterBlockedReason_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, config: config_, members: members_, partitions: partitions_ };
+    return { name: name_, config: config_, members: members_, partitions: partitions_, deadLetterOwner: deadLetterOwner_, deadLetterBlockedReason: deadLetterBlockedReason_ };
   },
   decode(bytes: Uint8Array): DescribeQueueResponse {
     return decodeMessage('DescribeQueueResponse', bytes, (reader) => DescribeQueueResponse.read(reader, reader.len));

@@ -2,7 +2,7 @@
 import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, checkEnd, checkListLimit, countLongName, countValue, decodeMessage, noBytes, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type PartitionEpoch, type Revision, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, partitionEpoch as makePartitionEpoch, revision as makeRevision } from '../../../../model/offset.ts';
-import { AclEntry, QuotaEntry, ScramCredential } from '../../../highwater/v1/access.ts';
+import { AclEntry, QuotaEntry, RouteOwner, ScramCredential } from '../../../highwater/v1/access.ts';
 
 /** The operator's intent for a broker. It persists across restarts. */
 export type BrokerIntent = 'unspecified' | 'serve' | 'drain' | 'remove';
@@ -1196,6 +1196,8 @@ export interface QueueChanged {
   readonly name: string;
   readonly queueId: string;
   readonly config: ReadonlyMap<string, string>;
+  /** Absent without a dead-letter topic. */
+  readonly routeOwner?: RouteOwner | undefined;
 }
 
 export const QueueChanged = {
@@ -1203,6 +1205,7 @@ export const QueueChanged = {
     if (message.name.length > 0) writer.uint32(10).string(message.name);
     if (message.queueId.length > 0) writer.uint32(18).string(message.queueId);
     for (const [key, value] of message.config) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
     return writer;
   },
   encode(message: QueueChanged): readonly Uint8Array[] {
@@ -1212,6 +1215,7 @@ export const QueueChanged = {
     let name_: string = '';
     let queueId_: string = '';
     const config_: Map<string, string> = new Map();
+    let routeOwner_: RouteOwner | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1227,11 +1231,12 @@ export const QueueChanged = {
           }
           checkEnd(reader, stop); config_.set(countLongName(key), value ?? ''); break;
         }
+        case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, queueId: queueId_, config: config_ };
+    return { name: name_, queueId: queueId_, config: config_, routeOwner: routeOwner_ };
   },
   decode(bytes: Uint8Array): QueueChanged {
     return decodeMessage('QueueChanged', bytes, (reader) => QueueChanged.read(reader, reader.len));
