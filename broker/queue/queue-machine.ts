@@ -1,3 +1,4 @@
+import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
   QueueRecordKey,
   ShareHeadValue,
@@ -17,10 +18,10 @@ export const queueMachine: StateMachine<ShareStore, QueueRecord> = {
 };
 
 function encode(record: QueueRecord): StoredRecord {
-  const key = Buffer.concat(QueueRecordKey.encode({ share: '', block: 0, ...record }));
+  const key = encodeStored(QueueRecordKey, { share: '', block: 0, ...record });
   if (record.kind === 'block' && record.value.length > 0) return { key, value: record.value };
   if (record.kind === 'head' && record.head !== undefined)
-    return { key, value: Buffer.concat(ShareHeadValue.encode(record.head)) };
+    return { key, value: encodeStored(ShareHeadValue, record.head) };
   return { key, value: null };
 }
 

@@ -1,5 +1,6 @@
 /** A partition leader's exclusive access to the stored state of one share partition. */
 
+import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
   type OpenShareRequest,
   ShareBlockValue,
@@ -64,7 +65,7 @@ export class ShareSession {
   async write(changed: readonly StoredBlock[], position: SharePosition): Promise<void> {
     const rest = changed.map(({ block, runs }) => ({
       block,
-      value: Buffer.concat(ShareBlockValue.encode({ runs })),
+      value: encodeStored(ShareBlockValue, { runs }),
     }));
     do {
       const blocks = takePage(rest);

@@ -5,6 +5,8 @@
  * Whatever refers to a part also holds its checksum, from the manifest down to each block. A wrong
  * object under the right name is therefore detected like any other corruption.
  */
+
+import { decodeIfValid, encodeStored } from '../../proto/codegen/stored.ts';
 import {
   type Block,
   type Extent,
@@ -12,7 +14,6 @@ import {
   ObjectIndex,
   Page,
 } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
@@ -92,7 +93,7 @@ export class ObjectBuilder {
   finish(): BuiltObject {
     invariant(this.#bytes > 0, 'an object must hold at least one batch');
     const aborts = [...this.#aborts.values()].sort((a, b) => a.markerOffset - b.markerOffset);
-    const index = Buffer.concat(ObjectIndex.encode({ blocks: this.#blocks, aborts }));
+    const index = encodeStored(ObjectIndex, { blocks: this.#blocks, aborts });
     // Every uploaded transaction is decided, even if its marker lies in a later object.
     const producers = { ...this.#producers.snapshot(this.endOffset), transactions: undefined };
     const snapshot = encodeProducers(producers);
@@ -123,7 +124,7 @@ export function buildPage(manifest: Manifest): { readonly extent: Extent; readon
   const objects = manifest.objects.slice(0, -1);
   const [first, last] = [objects[0], objects.at(-1)];
   invariant(first !== undefined && last !== undefined, 'a page must list at least one object');
-  const bytes = Buffer.concat(Page.encode({ objects }));
+  const bytes = encodeStored(Page, { objects });
   const extent: Extent = {
     baseOffset: first.baseOffset,
     endOffset: last.endOffset,
@@ -223,7 +224,7 @@ const magic = Buffer.from(`HWM${bucketFormat}`);
 
 /** The magic bytes, the protobuf message, and a CRC-32C of both. */
 export function encodeManifest(manifest: Manifest): Buffer {
-  const bytes = Buffer.concat([magic, ...Manifest.encode(manifest), Buffer.alloc(4)]);
+  const bytes = Buffer.concat([magic, encodeStored(Manifest, manifest), Buffer.alloc(4)]);
   bytes.writeUInt32BE(crc32c(bytes.subarray(0, -4)), bytes.length - 4);
   return bytes;
 }
@@ -241,17 +242,4 @@ export function decodeManifest(bytes: Buffer): Manifest | undefined {
   return base <= startOffset && startOffset <= endOffset && coversRange(extents, base, endOffset)
     ? manifest
     : undefined;
-}
-
-/** Returns undefined for a malformed protobuf message. */
-function decodeIfValid<Message>(
-  codec: { decode(bytes: Buffer): Message },
-  bytes: Buffer,
-): Message | undefined {
-  try {
-    return codec.decode(bytes);
-  } catch (error) {
-    if (error instanceof HighwaterError) return undefined;
-    throw error;
-  }
 }

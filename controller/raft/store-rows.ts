@@ -6,6 +6,8 @@
  * Decoders return undefined on a checksum mismatch. Entry rows repeat their index, so that a row
  * under the wrong key is detected too (rule B4.15).
  */
+
+import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
   QuorumBoundsRow,
   QuorumEntryRow,
@@ -55,7 +57,7 @@ export function chunkKey(index: LogIndex, chunk: number): Buffer {
 
 export function encodeHardState({ term, vote, damage }: HardState): Buffer {
   return withChecksum(
-    QuorumVoteRow.encode({
+    encodeStored(QuorumVoteRow, {
       term,
       vote: vote === undefined ? undefined : identityToWire(vote),
       damage:
@@ -85,7 +87,7 @@ export function decodeHardState(value: Uint8Array): HardState | undefined {
 
 export function encodeBounds({ base, lastIndex }: LogBounds): Buffer {
   return withChecksum(
-    QuorumBoundsRow.encode({ baseIndex: base.index, baseTerm: base.term, lastIndex }),
+    encodeStored(QuorumBoundsRow, { baseIndex: base.index, baseTerm: base.term, lastIndex }),
   );
 }
 
@@ -100,7 +102,7 @@ export function encodeEntry(entry: LogEntry, durableBefore: LogIndex): Buffer {
   const data = entry.body.kind === 'command' ? Buffer.from(entry.body.data) : Buffer.alloc(0);
   const { index } = entry;
   return withChecksum(
-    QuorumEntryRow.encode({ index, entry: entryToWire(entry), durableBefore, data }),
+    encodeStored(QuorumEntryRow, { index, entry: entryToWire(entry), durableBefore, data }),
   );
 }
 
@@ -125,7 +127,7 @@ export function decodeEntry(value: Uint8Array): StoredEntry | undefined {
 }
 
 export function encodeSnapshotRow(head: SnapshotHead, chunks: number): Buffer {
-  return withChecksum(QuorumSnapshotRow.encode({ head: headToWire(head), chunks }));
+  return withChecksum(encodeStored(QuorumSnapshotRow, { head: headToWire(head), chunks }));
 }
 
 export function decodeSnapshotRow(
@@ -137,8 +139,7 @@ export function decodeSnapshotRow(
   });
 }
 
-function withChecksum(parts: readonly Uint8Array[]): Buffer {
-  const body = Buffer.concat(parts);
+function withChecksum(body: Buffer): Buffer {
   const row = Buffer.allocUnsafe(4 + body.length);
   row.writeUInt32BE(crc32c(body));
   row.set(body, 4);

@@ -1,5 +1,5 @@
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { encodeRecords, record } from '../../proto/metadata/records.ts';
+import { encodeChange, record } from '../../proto/metadata/records.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import type { LogEntry } from '../raft/core/log.ts';
 import type { Voter } from '../raft/core/voter.ts';
@@ -32,7 +32,7 @@ export async function bootstrapCluster(
     {
       index: logIndex(2),
       term: bootstrapTerm,
-      body: { kind: 'command', data: encodeRecords([formed]) },
+      body: { kind: 'command', data: encodeChange([formed]) },
     },
   ];
   await store.persist([

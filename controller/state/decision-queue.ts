@@ -13,7 +13,7 @@
  * one without records never yields for a commit.
  */
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { encodeRecords, type MetadataRecord } from '../../proto/metadata/records.ts';
+import { encodeChange, type MetadataRecord } from '../../proto/metadata/records.ts';
 import { replay } from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
@@ -229,7 +229,13 @@ class Batch {
       );
       return false;
     }
-    const encoded = encodeRecords(records);
+    let encoded: Uint8Array;
+    try {
+      encoded = encodeChange(records);
+    } catch (caught) {
+      request.reject(HighwaterError.from(caught));
+      return false;
+    }
     this.#encoded.push(encoded);
     this.#bytes += encoded.length;
     this.#image = image;

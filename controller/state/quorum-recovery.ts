@@ -19,7 +19,7 @@
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { recoveryEpochJump, recoveryRevisionJump } from '../../proto/metadata/quorum-recovery.ts';
 import {
-  encodeRecords,
+  encodeChange,
   type MetadataRecord,
   type PartitionState,
   record,
@@ -91,7 +91,7 @@ export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Pro
       "this controller's metadata is unreadable, so recovering from it would lose all topics; choose another surviving controller",
     );
   const newTerm = term(Math.max(summary.term, summary.lastTerm) + recoveryEpochJump);
-  const data = Buffer.from(encodeRecords(recoveredRecords(summary.image, self)));
+  const data = Buffer.from(encodeChange(recoveredRecords(summary.image, self)));
   const snapshot = {
     index: logIndex(summary.lastIndex + recoveryRevisionJump),
     term: newTerm,

@@ -8,8 +8,20 @@ import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
 
-export const { Reader, Writer } = protobuf;
+export const { Reader } = protobuf;
 export type Reader = protobuf.Reader;
+
+/**
+ * Writes a lone surrogate as U+FFFD. protobufjs would write invalid UTF-8, for which the libraries of
+ * other languages reject the whole message.
+ */
+class Utf8Writer extends protobuf.BufferWriter {
+  override string(value: string): Writer {
+    return super.string(value.toWellFormed());
+  }
+}
+
+export const Writer = { create: (): Writer => new Utf8Writer() };
 export type Writer = protobuf.Writer;
 
 // Totals for the message being decoded; decoding is synchronous, so module state is safe. An empty

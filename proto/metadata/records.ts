@@ -4,7 +4,6 @@
  */
 
 import { MetadataRecord } from '../generated/highwater/metadata/v1/records.ts';
-import { totalLength } from '../model/buffer-retention.ts';
 import { HighwaterError } from '../model/errors.ts';
 
 export type {
@@ -14,6 +13,9 @@ export type {
   PartitionState,
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
+
+import { encodeStored } from '../codegen/stored.ts';
+import { totalLength } from '../model/buffer-retention.ts';
 
 /** The record format that this version writes and reads. */
 export const recordVersion = 1;
@@ -32,13 +34,26 @@ export function record<Kind extends RecordKind>(
   return { version: recordVersion, body: { kind, value } as Body };
 }
 
-/** Encodes records, each prefixed with its length as a varint. */
+/** Encodes a new change. Throws if a record could not be read back. */
+export function encodeChange(records: Iterable<MetadataRecord>): Uint8Array {
+  return joinRecords(records, (item) => [encodeStored(MetadataRecord, item)]);
+}
+
+/** Encodes records that come from an image, whose values have already passed `encodeChange`. */
 export function encodeRecords(records: Iterable<MetadataRecord>): Uint8Array {
+  return joinRecords(records, (item) => MetadataRecord.encode(item));
+}
+
+/** Prefixes each encoded record with its length as a varint. */
+function joinRecords(
+  records: Iterable<MetadataRecord>,
+  encode: (item: MetadataRecord) => readonly Uint8Array[],
+): Uint8Array {
   // Copy into one growing buffer, so that a large change does not retain thousands of small ones.
   let bytes = new Uint8Array(1024);
   let position = 0;
   for (const item of records) {
-    for (const part of withLengthPrefix(MetadataRecord.encode(item))) {
+    for (const part of withLengthPrefix(encode(item))) {
       if (position + part.length > bytes.length) {
         const larger = new Uint8Array(Math.max(bytes.length * 2, position + part.length));
         larger.set(bytes.subarray(0, position));

@@ -1,24 +1,19 @@
 /**
- * Encodes the records of `__groups`. The key is a JSON array that identifies the entity, so that
- * compaction keeps the latest record of each. A null value is a tombstone.
- *
- * | key | value |
- * | --- | --- |
- * | `["g", group]` | head |
- * | `["m", group, member]` | member, of any protocol |
- * | `["w", group, member]` | how long coordinators have waited for the member |
- * | `["o", group, topic id, partition]` | committed offset |
- * | `["p", group, topic id, partition, producer id]` | offset in an unfinished transaction |
+ * Encodes the records of `__groups`. The key identifies the entity, so that compaction keeps the latest
+ * record of each. A null value is a tombstone.
  */
+
+import { encodeStored } from '../../../proto/codegen/stored.ts';
 import {
   type ClassicMemberState,
+  type CommittedOffset,
+  GroupRecordKey,
   GroupRecord as GroupRecordMessage,
   type MemberState,
   type PartitionKey as PartitionKeyMessage,
-  type PendingOffset,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import { isUuid, type ProducerId, producerId, topicId } from '../../../proto/model/ids.ts';
+import { partitionNumber, producerId, type TopicId } from '../../../proto/model/ids.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
 import {
@@ -35,187 +30,155 @@ import {
 
 const version = 1;
 
+const emptyKey = {
+  memberId: '',
+  topicId: '' as TopicId,
+  partition: partitionNumber(0),
+  producerId: producerId(0),
+};
+
+type Body = GroupRecordMessage['body'];
+
 export function encodeGroupRecord(record: GroupRecord): StoredRecord {
-  switch (record.kind) {
-    case 'head': {
-      const { generation, assignor, classic } = record;
-      return encodeValue(['g', record.group], {
-        kind: 'head',
-        value: { generation, assignor, classic },
-      });
-    }
-    case 'head-removed':
-      return encodeTombstone(['g', record.group]);
-    case 'member': {
-      const value = memberMessage(record.member);
-      return encodeValue(['m', record.group, record.member.memberId], { kind: 'member', value });
-    }
-    case 'classic-member':
-      return encodeValue(['m', record.group, record.member.memberId], {
-        kind: 'classicMember',
-        value: record.member,
-      });
-    case 'share-member':
-      return encodeValue(['m', record.group, record.member.memberId], {
-        kind: 'shareMember',
-        value: record.member,
-      });
-    case 'wait':
-      return encodeValue(['w', record.group, record.memberId], {
-        kind: 'wait',
-        value: record.wait,
-      });
-    case 'wait-removed':
-      return encodeTombstone(['w', record.group, record.memberId]);
-    case 'member-removed':
-      return encodeTombstone(['m', record.group, record.memberId]);
-    case 'offset':
-      return encodeValue(offsetKey(record), {
-        kind: 'offset',
-        value: offsetMessage(record.offset),
-      });
-    case 'pending-offset': {
-      const { writer, offset, order } = record;
-      const value = { offset: offsetMessage(offset), producerEpoch: writer.producerEpoch, order };
-      return encodeValue(offsetKey(record, writer.producerId), { kind: 'pendingOffset', value });
-    }
-    case 'pending-offset-removed':
-      return encodeTombstone(offsetKey(record, record.producerId));
-    case 'offset-removed':
-      return encodeTombstone(offsetKey(record));
-  }
+  const body = bodyOf(record);
+  return {
+    key: encodeStored(GroupRecordKey, { ...emptyKey, group: record.group, ...keyOf(record) }),
+    value: body === undefined ? null : encodeStored(GroupRecordMessage, { version, body }),
+  };
 }
 
-/** Returns undefined for a record of a newer version or with a malformed key. */
+/** Returns undefined for a record that this version does not understand. */
 export function decodeGroupRecord(
   key: Buffer | null,
   value: Buffer | null,
 ): GroupRecord | undefined {
-  const parts = parseKey(key);
-  const [kind, group, name, partition] = parts;
-  if (group === undefined) return undefined;
-  if (value === null) return decodeTombstone(parts);
+  if (key === null) return undefined;
+  const id = GroupRecordKey.decode(key);
+  if (value === null) return toTombstone(id);
   const message = GroupRecordMessage.decode(value);
-  const { body } = message;
-  if (message.version !== version || body === undefined) return undefined;
+  const record = message.version === version ? toRecord(id, message.body) : undefined;
+  return record !== undefined && keyOf(record).kind === id.kind ? record : undefined;
+}
+
+function keyOf(record: GroupRecord): Pick<GroupRecordKey, 'kind'> & Partial<typeof emptyKey> {
+  switch (record.kind) {
+    case 'head':
+    case 'head-removed':
+      return { kind: 'head' };
+    case 'member':
+    case 'classic-member':
+    case 'share-member':
+      return { kind: 'member', memberId: record.member.memberId };
+    case 'member-removed':
+      return { kind: 'member', memberId: record.memberId };
+    case 'wait':
+    case 'wait-removed':
+      return { kind: 'wait', memberId: record.memberId };
+    case 'offset':
+    case 'offset-removed':
+      return { kind: 'offset', ...parsePartitionKey(record.partition) };
+    case 'pending-offset':
+    case 'pending-offset-removed':
+      return {
+        kind: 'pending-offset',
+        ...parsePartitionKey(record.partition),
+        producerId: (record.kind === 'pending-offset' ? record.writer : record).producerId,
+      };
+  }
+}
+
+function bodyOf(record: GroupRecord): Body {
+  switch (record.kind) {
+    case 'head':
+      return { kind: 'head', value: record };
+    case 'member':
+      return { kind: 'member', value: memberMessage(record.member) };
+    case 'classic-member':
+      return { kind: 'classicMember', value: record.member };
+    case 'share-member':
+      return { kind: 'shareMember', value: record.member };
+    case 'wait':
+      return { kind: 'wait', value: record.wait };
+    case 'offset':
+      return { kind: 'offset', value: offsetMessage(record.offset) };
+    case 'pending-offset': {
+      const { writer, offset, order } = record;
+      const value = { offset: offsetMessage(offset), producerEpoch: writer.producerEpoch, order };
+      return { kind: 'pendingOffset', value };
+    }
+    case 'head-removed':
+    case 'member-removed':
+    case 'wait-removed':
+    case 'offset-removed':
+    case 'pending-offset-removed':
+      return undefined;
+  }
+}
+
+function toRecord(key: GroupRecordKey, body: Body): GroupRecord | undefined {
+  if (body === undefined) return undefined;
+  const { group, memberId } = key;
   switch (body.kind) {
     case 'head': {
-      const { generation, assignor, classic } = body.value;
-      if (kind !== 'g' || !isAssignor(assignor)) return undefined;
-      if (classic === undefined) return { kind: 'head', group, generation, assignor };
+      const { assignor, classic, ...head } = body.value;
+      if (!isAssignor(assignor)) return undefined;
+      if (classic === undefined) return { kind: 'head', group, ...head, assignor };
       const phase = classicPhases.find((known) => known === classic.phase);
-      return phase && { kind: 'head', group, generation, assignor, classic: { ...classic, phase } };
+      return phase && { kind: 'head', group, ...head, assignor, classic: { ...classic, phase } };
     }
     case 'shareMember':
-      if (kind !== 'm' || name === undefined) return undefined;
-      return { kind: 'share-member', group, member: { ...body.value, memberId: name } };
+      return { kind: 'share-member', group, member: { ...body.value, memberId } };
     case 'classicMember':
-      if (kind !== 'm' || name === undefined) return undefined;
-      return { kind: 'classic-member', group, member: toClassicMember(name, body.value) };
+      return { kind: 'classic-member', group, member: toClassicMember(memberId, body.value) };
     case 'member':
-      if (kind !== 'm' || name === undefined) return undefined;
-      return { kind: 'member', group, member: toMember(name, body.value) };
+      return { kind: 'member', group, member: toMember(memberId, body.value) };
     case 'wait':
-      if (kind !== 'w' || name === undefined) return undefined;
-      return { kind: 'wait', group, memberId: name, wait: body.value };
-    case 'pendingOffset':
-      return decodePendingOffset(parts, body.value);
+      return { kind: 'wait', group, memberId, wait: body.value };
     case 'offset': {
-      const { position, metadata, committedAtMs } = body.value;
-      const id = parsePartition(name, partition);
-      if (kind !== 'o' || id === undefined || position === undefined) return undefined;
-      return {
-        kind: 'offset',
-        group,
-        partition: id,
-        offset: { ...position, metadata, committedAtMs },
-      };
+      const offset = toOffset(body.value);
+      return offset && { kind: 'offset', group, partition: toPartitionKey(key), offset };
+    }
+    case 'pendingOffset': {
+      const { producerEpoch, order } = body.value;
+      const offset = body.value.offset && toOffset(body.value.offset);
+      const writer = { producerId: key.producerId, producerEpoch };
+      const partition = toPartitionKey(key);
+      return offset && { kind: 'pending-offset', group, partition, writer, order, offset };
     }
   }
 }
 
-function encodeValue(key: readonly unknown[], body: GroupRecordMessage['body']): StoredRecord {
-  const value = Buffer.concat(GroupRecordMessage.encode({ version, body }));
-  return { key: Buffer.from(JSON.stringify(key)), value };
-}
-
-function encodeTombstone(key: readonly unknown[]): StoredRecord {
-  return { key: Buffer.from(JSON.stringify(key)), value: null };
-}
-
-function offsetKey(
-  record: { readonly group: string; readonly partition: PartitionKey },
-  pendingFor?: ProducerId,
-): string[] {
-  const { topicId: id, partition } = parsePartitionKey(record.partition);
-  const parts = [record.group, id, String(partition)];
-  return pendingFor === undefined ? ['o', ...parts] : ['p', ...parts, String(pendingFor)];
-}
-
-function offsetMessage({ offset, leaderEpoch, metadata, committedAtMs }: OffsetRecord) {
-  return { position: { offset, leaderEpoch }, metadata, committedAtMs };
-}
-
-function decodePendingOffset(
-  parts: readonly string[],
-  { offset, producerEpoch, order }: PendingOffset,
-): GroupRecord | undefined {
-  const key = decodeTombstone(parts);
-  if (key?.kind !== 'pending-offset-removed' || offset?.position === undefined) return undefined;
-  const { position, metadata, committedAtMs } = offset;
-  const writer = { producerId: key.producerId, producerEpoch };
-  return {
-    kind: 'pending-offset',
-    group: key.group,
-    partition: key.partition,
-    writer,
-    order,
-    offset: { ...position, metadata, committedAtMs },
-  };
-}
-
-function decodeTombstone([kind, group, name, partition, producer = '']: readonly string[]):
-  | GroupRecord
-  | undefined {
-  if (group === undefined) return undefined;
-  if (kind === 'g') return { kind: 'head-removed', group };
-  if (name === undefined) return undefined;
-  if (kind === 'w') return { kind: 'wait-removed', group, memberId: name };
-  if (kind === 'm') return { kind: 'member-removed', group, memberId: name };
-  const id = parsePartition(name, partition);
-  if (
-    kind === 'p' &&
-    id !== undefined &&
-    /^\d{1,16}$/.test(producer) &&
-    Number.isSafeInteger(Number(producer))
-  )
-    return {
-      kind: 'pending-offset-removed',
-      group,
-      partition: id,
-      producerId: producerId(Number(producer)),
-    };
-  if (kind !== 'o' || id === undefined) return undefined;
-  return { kind: 'offset-removed', group, partition: id };
-}
-
-function parseKey(key: Buffer | null): readonly string[] {
-  try {
-    const parts: unknown = JSON.parse(key?.toString() ?? '');
-    return Array.isArray(parts) && parts.every((part) => typeof part === 'string') ? parts : [];
-  } catch {
-    return [];
+function toTombstone(key: GroupRecordKey): GroupRecord | undefined {
+  const { group, memberId } = key;
+  switch (key.kind) {
+    case 'head':
+      return { kind: 'head-removed', group };
+    case 'member':
+      return { kind: 'member-removed', group, memberId };
+    case 'wait':
+      return { kind: 'wait-removed', group, memberId };
+    case 'offset':
+      return { kind: 'offset-removed', group, partition: toPartitionKey(key) };
+    case 'pending-offset': {
+      const partition = toPartitionKey(key);
+      return { kind: 'pending-offset-removed', group, partition, producerId: key.producerId };
+    }
+    case 'unspecified':
+      return undefined;
   }
 }
 
-function parsePartition(
-  id: string | undefined,
-  partition: string | undefined,
-): PartitionKey | undefined {
-  if (id === undefined || partition === undefined) return undefined;
-  return isUuid(id) && /^\d{1,9}$/.test(partition)
-    ? partitionKey(topicId(id), Number(partition))
-    : undefined;
+function offsetMessage(record: OffsetRecord): CommittedOffset {
+  const { metadata, committedAtMs } = record;
+  return { position: record, metadata, committedAtMs };
+}
+
+function toOffset({
+  position,
+  metadata,
+  committedAtMs,
+}: CommittedOffset): OffsetRecord | undefined {
+  return position && { ...position, metadata, committedAtMs };
 }
 
 function memberMessage(member: Member) {

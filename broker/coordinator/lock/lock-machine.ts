@@ -1,3 +1,4 @@
+import { encodeStored } from '../../../proto/codegen/stored.ts';
 import {
   LockClaimValue,
   LockCounterValue,
@@ -29,19 +30,19 @@ function encode(record: LockRecord): StoredRecord {
     case 'claim':
       return {
         key: encodeKey('claim', record),
-        value: Buffer.concat(LockClaimValue.encode(record)),
+        value: encodeStored(LockClaimValue, record),
       };
     case 'claim-removed':
       return { key: encodeKey('claim', record), value: null };
     case 'counter':
-      return { key: encodeKey('counter'), value: Buffer.concat(LockCounterValue.encode(record)) };
+      return { key: encodeKey('counter'), value: encodeStored(LockCounterValue, record) };
     case 'no-op':
       return { key: encodeKey('no-op'), value: null };
   }
 }
 
 function encodeKey(kind: string, { name, claimId }: ClaimRef = { name: '', claimId: '' }): Buffer {
-  return Buffer.concat(LockRecordKey.encode({ kind, name, claimId }));
+  return encodeStored(LockRecordKey, { kind, name, claimId });
 }
 
 function decode(key: Buffer | null, value: Buffer | null): LockRecord | undefined {

@@ -11,7 +11,7 @@ import {
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
-import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
@@ -335,7 +335,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       {
         log: new PartitionCoordinatorLog(replica, epoch, clock),
         clock,
-        onFailed: (code) => this.#reloadLater(replica, shard, code),
+        onFailed: (cause) => this.#reloadLater(replica, shard, cause),
       },
       replica.partition,
     );
@@ -351,15 +351,15 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
           fields,
         );
       },
-      (error: unknown) => this.#reloadLater(replica, shard, HighwaterError.from(error).code),
+      (error: unknown) => this.#reloadLater(replica, shard, HighwaterError.from(error)),
     );
     this.#scheduleTick();
   }
 
-  #reloadLater(replica: Partition, shard: Shard, code: ErrorCode): void {
+  #reloadLater(replica: Partition, shard: Shard, cause: HighwaterError): void {
     shard.close();
     if (this.#shards.get(replica)?.shard !== shard) return;
-    this.#logFailure(replica, code);
+    this.#logFailure(replica, cause);
     this.#options.clock.after(reloadDelayMs, () => {
       if (this.#shards.get(replica)?.shard !== shard) return;
       this.#shards.delete(replica);
@@ -367,7 +367,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     });
   }
 
-  #logFailure(replica: Partition, code: ErrorCode): void {
+  #logFailure(replica: Partition, { code, message: reason }: HighwaterError): void {
     const { topicId, partition } = replica;
     const topic = this.#definition.topic.name;
     const name = logName(replica);
@@ -386,6 +386,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
         topic,
         partition,
         code,
+        reason,
       });
     }
     const message =

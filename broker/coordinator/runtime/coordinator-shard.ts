@@ -1,10 +1,15 @@
-import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { type CommitCallback, ShardWriter, type ShardWriterOptions } from './shard-writer.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import {
+  type CommitCallback,
+  type EncodedDecision,
+  ShardWriter,
+  type ShardWriterOptions,
+} from './shard-writer.ts';
 import type { StateMachine } from './state-machine.ts';
 
 export interface ShardOptions extends ShardWriterOptions {
   /** Called when a failed append has closed the shard. This broker may still be the leader. */
-  onFailed(code: ErrorCode): void;
+  onFailed(cause: HighwaterError): void;
 }
 
 /**
@@ -27,9 +32,9 @@ export abstract class CoordinatorShard<State, Change> {
     this.#machine = machine;
     this.#options = options;
     this.state = machine.initialState();
-    this.writer = new ShardWriter(machine, options, (code) => {
+    this.writer = new ShardWriter(machine, options, (cause) => {
       this.close();
-      options.onFailed(code);
+      options.onFailed(cause);
     });
   }
 
@@ -86,19 +91,23 @@ export abstract class CoordinatorShard<State, Change> {
 
   /**
    * Applies and appends one decision. Its effects belong in `onCommitted`, and must be idempotent
-   * because `onLoaded` may repeat them.
+   * because `onLoaded` may repeat them. A decision that cannot be stored never reaches the log. It
+   * reloads the shard, because the caller may already have acted on it.
    */
   protected write(records: readonly Change[], onCommitted: CommitCallback): void {
-    const nowMs = this.#options.clock.wall();
-    for (const record of records) this.#machine.replay(this.state, record, nowMs);
-    this.writer.append(records, onCommitted);
+    this.#apply(records, this.writer.encode(records), onCommitted);
   }
 
-  /** Like `write`, but resolves once the records and all earlier ones are committed. */
+  /**
+   * Like `write`, but resolves once the records and all earlier ones are committed. A decision that
+   * cannot be stored is rejected, and changes nothing.
+   */
   protected writeAndWait(records: readonly Change[]): Promise<void> {
     if (records.length === 0) this.writer.checkNotStalled();
+    const encoded = this.writer.encode(records);
+    if (encoded instanceof HighwaterError) return Promise.reject(encoded);
     return new Promise((resolve, reject) => {
-      this.write(records, (error) => (error === undefined ? resolve() : reject(error)));
+      this.#apply(records, encoded, (error) => (error === undefined ? resolve() : reject(error)));
     });
   }
 
@@ -117,6 +126,12 @@ export abstract class CoordinatorShard<State, Change> {
     const result = select(this.state);
     await this.writeAndWait([]);
     return result;
+  }
+
+  #apply(records: readonly Change[], encoded: EncodedDecision, done: CommitCallback): void {
+    const nowMs = this.#options.clock.wall();
+    for (const record of records) this.#machine.replay(this.state, record, nowMs);
+    this.writer.append(encoded, done);
   }
 }
 

@@ -8,9 +8,11 @@
  */
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import { asMaybeWritten, type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
+import { asMaybeWritten, HighwaterError } from '../../../proto/model/errors.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
+import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { defaultLogLimits } from '../../storage/log-config.ts';
 import type { AppendBlocker, CoordinatorLog } from './coordinator-log.ts';
@@ -26,9 +28,18 @@ export interface ShardWriterOptions {
   readonly busyBytes?: number | undefined;
 }
 
-interface Entry {
+/** Records that are appended atomically. */
+interface Chunk {
   readonly records: readonly StoredRecord[];
   readonly bytes: number;
+}
+
+/** A decision as it will be stored, or the reason why it cannot be. */
+export type EncodedDecision = readonly Chunk[] | HighwaterError;
+
+interface Entry extends Chunk {
+  /** Set for a decision that cannot be stored. */
+  readonly refusal?: HighwaterError;
   readonly done: CommitCallback;
 }
 
@@ -51,7 +62,7 @@ export class ShardWriter<Change> {
   readonly #log: CoordinatorLog;
   readonly #clock: Clock;
   readonly #busyBytes: number;
-  readonly #onFailure: (code: ErrorCode) => void;
+  readonly #onFailure: (cause: HighwaterError) => void;
   #queued: Entry[] = [];
   /** The callbacks of each appended but uncommitted batch, oldest first. */
   readonly #inFlight: CommitCallback[][] = [];
@@ -61,7 +72,7 @@ export class ShardWriter<Change> {
   constructor(
     machine: StateMachine<unknown, Change>,
     options: ShardWriterOptions,
-    onFailure: (code: ErrorCode) => void,
+    onFailure: (cause: HighwaterError) => void,
   ) {
     this.#machine = machine;
     this.#log = options.log;
@@ -116,10 +127,23 @@ export class ShardWriter<Change> {
     else this.append([], done);
   }
 
+  /** Encodes a decision for `append`, and has no other effect. */
+  encode(records: readonly Change[]): EncodedDecision {
+    try {
+      return records.length === 0 ? [] : this.#split(records).map((part) => this.#toChunk(part));
+    } catch (caught) {
+      return HighwaterError.from(caught);
+    }
+  }
+
   /** Appends one decision. With no records, waits for earlier decisions and confirms leadership. */
-  append(decided: readonly Change[], done: CommitCallback): void {
+  append(decided: EncodedDecision, done: CommitCallback): void {
     if (this.#failure !== undefined) {
       done(this.#failure);
+      return;
+    }
+    if (decided instanceof HighwaterError) {
+      this.#enqueue({ records: [], bytes: 0, refusal: decided, done });
       return;
     }
     const needsProof = decided.length === 0 && !this.#log.isLeaseHeld;
@@ -128,17 +152,15 @@ export class ShardWriter<Change> {
       done(blockedError(blockedBy));
       return;
     }
-    const records = needsProof ? [this.#machine.noOp] : decided;
+    const chunks = needsProof ? [this.#toChunk([this.#machine.noOp])] : decided;
     const last = this.#inFlight.at(-1);
-    if (records.length === 0 && this.#queued.length === 0) {
+    if (chunks.length === 0 && this.#queued.length === 0) {
       if (last === undefined) done(undefined);
       else last.push(done);
       return;
     }
-    if (this.#queued.length === 0) this.#clock.soon(() => this.#flush());
-    const chunks = this.#split(records);
-    for (const [at, chunk] of chunks.entries())
-      this.#enqueue(chunk, at === chunks.length - 1 ? done : () => undefined);
+    for (const chunk of chunks.slice(0, -1)) this.#enqueue({ ...chunk, done: () => undefined });
+    this.#enqueue({ records: [], bytes: 0, ...chunks.at(-1), done });
   }
 
   /** Fails all uncommitted decisions. The next leader may still commit those already appended. */
@@ -169,12 +191,21 @@ export class ShardWriter<Change> {
     return chunks;
   }
 
+  #toChunk(changes: readonly Change[]): Chunk {
+    const records = changes.map((record) => this.#machine.encode(record));
+    const bytes = batchHeaderBytes + records.reduce((sum, record) => sum + recordSize(record), 0);
+    if (bytes <= limits.maxCoordinatorBatchBytes) return { records, bytes };
+    throw new HighwaterError(
+      'RECORD_TOO_LARGE',
+      `the change cannot be stored: it has ${bytes} bytes; expected at most ${limits.maxCoordinatorBatchBytes}`,
+    );
+  }
+
   /** Queued bytes count towards the backlog, because one tick can bring any number of decisions. */
-  #enqueue(chunk: readonly Change[], done: CommitCallback): void {
-    const records = chunk.map((record) => this.#machine.encode(record));
-    const bytes = records.reduce((sum, record) => sum + recordSize(record), 0);
-    this.#pendingBytes += bytes;
-    this.#queued.push({ records, bytes, done });
+  #enqueue(entry: Entry): void {
+    if (this.#queued.length === 0) this.#clock.soon(() => this.#flush());
+    this.#pendingBytes += entry.bytes;
+    this.#queued.push(entry);
   }
 
   #flush(): void {
@@ -182,7 +213,7 @@ export class ShardWriter<Change> {
     this.#queued = [];
     let builder = new BatchBuilder({ maxBytes: limits.maxCoordinatorBatchBytes });
     let callbacks: CommitCallback[] = [];
-    for (const [at, { records, bytes, done }] of entries.entries()) {
+    for (const [at, { records, bytes, refusal, done }] of entries.entries()) {
       this.#pendingBytes -= bytes;
       if (builder.recordCount > 0 && builder.byteLength + bytes > limits.maxCoordinatorBatchBytes) {
         this.#send(builder, callbacks);
@@ -190,12 +221,15 @@ export class ShardWriter<Change> {
         callbacks = [];
       }
       callbacks.push(done);
-      for (const { key, value } of records) {
-        if (builder.append(this.#clock.wall(), key, value)) continue;
-        // The decision does not fit in a batch. Later decisions build on it, so they fail too.
+      if (refusal !== undefined) {
+        // Later decisions build on this one, so they fail too.
         const failed = [...callbacks, ...entries.slice(at + 1).map((entry) => entry.done)];
-        if (this.#trackBatch(failed)) this.#fail('RECORD_TOO_LARGE');
+        if (this.#trackBatch(failed)) this.#fail(refusal);
         return;
+      }
+      for (const { key, value } of records) {
+        const fits = builder.append(this.#clock.wall(), key, value);
+        invariant(fits, 'the size of a chunk is an upper bound');
       }
     }
     this.#send(builder, callbacks);
@@ -217,7 +251,7 @@ export class ShardWriter<Change> {
     this.#pendingBytes += batch.length;
     this.#log.append(batch, (failure) => {
       this.#pendingBytes -= batch.length;
-      if (failure !== undefined) this.#fail(failure);
+      if (failure !== undefined) this.#fail(new HighwaterError(failure, 'an append failed'));
       else if (this.#failure === undefined) this.#onBatchCommitted();
     });
   }
@@ -227,7 +261,8 @@ export class ShardWriter<Change> {
     for (const done of this.#inFlight.shift() ?? []) done(undefined);
   }
 
-  #fail(code: ErrorCode): void {
+  #fail(cause: HighwaterError): void {
+    const { code } = cause;
     if (this.#failure !== undefined) return;
     this.close(
       new HighwaterError(
@@ -239,7 +274,7 @@ export class ShardWriter<Change> {
         },
       ),
     );
-    this.#onFailure(code);
+    this.#onFailure(cause);
   }
 }
 

@@ -9,6 +9,7 @@ export interface StateMachine<State, Change> {
   initialState(): State;
   /** Applies one record. This is the only way the state changes, both live and during a load. */
   replay(state: State, record: Change, timestampMs: number): void;
+  /** Throws for a record that `decode` would not return. Use `encodeStored`, which ensures that. */
   encode(record: Change): StoredRecord;
   /** Returns undefined for an unknown record, which fails the load. */
   decode(key: Buffer | null, value: Buffer | null): Change | undefined;

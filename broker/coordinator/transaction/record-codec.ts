@@ -1,4 +1,6 @@
 /** Encodes the records of `__transactions`. The key is the transactional ID in UTF-8. */
+
+import { encodeStored } from '../../../proto/codegen/stored.ts';
 import {
   type StoredParticipant,
   StoredTransaction,
@@ -16,8 +18,7 @@ export function encodeTransactionRecord({
   transactionalId,
   state,
 }: TransactionRecord): StoredRecord {
-  const value =
-    state && Buffer.concat(StoredTransaction.encode({ version: formatVersion, ...state }));
+  const value = state && encodeStored(StoredTransaction, { version: formatVersion, ...state });
   return { key: Buffer.from(transactionalId), value: value ?? null };
 }
 

@@ -111,20 +111,13 @@ function delimited(random: ReturnType<typeof seededRandom>): Buffer {
 }
 
 const topic = '0b6f0c5e-1d2a-4f3b-8c4d-5e6f708192a3';
-const groupKeys = [
-  ['g', 'billing'],
-  ['m', 'billing', 'member-1'],
-  ['o', 'billing', topic, '4'],
-  ['p', 'billing', topic, '4', '7'],
-];
-
 /** Group coordinator records. Input: a key length byte, the key and the value (empty for null). */
 export const groupRecordsTarget: FuzzTarget = {
   name: 'group-records',
   async seeds() {
     const random = seededRandom(1);
-    return Array.from({ length: 60 }, (_, index) => {
-      const key = Buffer.from(JSON.stringify(groupKeys[index % groupKeys.length]));
+    return Array.from({ length: 300 }, () => {
+      const key = sampleMessage('highwater.group.v1.GroupRecordKey', random);
       return joinKeyValue(key, sampleMessage('highwater.group.v1.GroupRecord', random));
     });
   },

@@ -148,17 +148,29 @@ describe('group coordinator', () => {
     expect(await committed()).toBe(8);
   });
 
-  it('reloads its __groups partition after a failed write if the broker is still the leader', async () => {
-    const { world, coordinator, committed } = await activeCoordinator();
+  it.each([
+    ['is too large', { metadata: 'x'.repeat(9 * 2 ** 20) }, /at most 8388608/],
+    ['could not be read back', { committedAtMs: -1 }, /committed_at_ms/],
+  ])('rejects a commit that %s, and keeps serving', async (_, change, message) => {
+    const { world, coordinator, lead, committed } = await activeCoordinator();
     const commit = commitRequest('', -1, 8);
-    const offsets = commit.offsets.map((entry) => ({
-      ...entry,
-      metadata: 'x'.repeat(9 * 2 ** 20),
-    }));
+    const offsets = commit.offsets.map((entry) => ({ ...entry, ...change }));
     const failed = coordinator.shardFor('g').commit('g', { ...commit, offsets });
-    await expect(world.run(failed)).rejects.toMatchObject({ code: 'NOT_COORDINATOR' });
-    await world.settle(1_000);
+    await expect(world.run(failed)).rejects.toThrow(message);
     expect(await committed()).toBe(7);
+    await lead(1, 2);
+    expect(await committed()).toBe(7);
+  });
+
+  it('reloads without a decision that it has applied but cannot store', async () => {
+    const { world, coordinator, committed } = await activeCoordinator();
+    const connection = new FakeConnection();
+    const request = { ...joinRequest('m1', ['a']), sessionTimeoutMs: Number.NaN };
+    coordinator.shardFor('g').join('g', request, connection);
+    await world.settle(1_000);
+    expect(connection.ended).toMatchObject({ code: 'NOT_COORDINATOR' });
+    expect(await committed()).toBe(7);
+    expect([...coordinator.shardFor('g').peekAll()][0]?.members.size).toBe(0);
   });
 
   it('logs corruption once, with recovery steps, however often the load is retried', async () => {

@@ -89,17 +89,19 @@ describe('group coordinator for one __groups partition', () => {
   it.each([
     ['fails every decision of the same tick', undefined],
     ['still fails cleanly when the log has just rejected the previous batch', 'NOT_LEADER'],
-  ] as const)('a group change too large for one batch %s', async (_, failure) => {
+  ] as const)('an applied group change that cannot be stored %s', async (_, failure) => {
     const { time, log, shard, failures } = await loadShard();
     log.failure = failure;
     const commit = commitRequest('', -1, 7);
-    const metadata = 'x'.repeat(9 * 1024 * 1024);
+    const metadata = 'x'.repeat(5 * 1024 * 1024);
     const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, metadata })) };
-    const committing = [commit, long, commit].map((entry, at) => shard.commit(`g${at}`, entry));
-    const outcomes = await time.complete(Promise.allSettled(committing), 1_000);
-    const rejected = { status: 'rejected', reason: { code: 'NOT_COORDINATOR' } };
-    expect(outcomes).toMatchObject([rejected, rejected, rejected]);
-    expect(failures).toEqual([failure ?? 'RECORD_TOO_LARGE']);
+    const earlier = (failure ? [long, long] : [commit]).map((entry) => shard.commit('g0', entry));
+    const join = { ...joinRequest('m1', ['a']), sessionTimeoutMs: Number.NaN };
+    shard.join('g1', join, new FakeConnection());
+    const committing = [...earlier, shard.commit('g2', commit)];
+    for (const outcome of await time.complete(Promise.allSettled(committing), 1_000))
+      expect(outcome).toMatchObject({ status: 'rejected', reason: { code: 'NOT_COORDINATOR' } });
+    expect(failures).toEqual([failure ?? 'INVALID_REQUEST']);
   });
 
   it('expires a silent member and keeps one that heartbeats', async () => {

@@ -88,7 +88,7 @@ export async function loadShard(
     patterns: new PatternMatcher(clock, imageNow),
     busyBytes,
     logger: silentLogger,
-    onFailed: (code) => failures.push(code),
+    onFailed: ({ code }) => failures.push(code),
   });
   await shard.load();
   /** Commits what has been written, and returns the response that was waiting for that. */

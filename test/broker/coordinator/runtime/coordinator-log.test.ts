@@ -42,7 +42,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
       image: () => image,
       patterns: new PatternMatcher(clock, () => image),
       logger: silentLogger,
-      onFailed: (code) => failures.push(code),
+      onFailed: ({ code }) => failures.push(code),
     });
     await world.run(shard.load());
     return shard;
