@@ -3,12 +3,18 @@
  *
  * Clients can cause these at will, so each kind has its own rate limit, and one source gets only a
  * share of it. A flood of one kind or from one source therefore cannot hide the others.
+ *
+ * A change that may have been applied is never dropped or cut short. A long request continues on
+ * further lines, and a client that exceeds a limit waits for its response instead.
  */
 
 import type { Acl } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { Principal } from './authenticator.ts';
 
 const kinds = {
@@ -27,8 +33,13 @@ const kinds = {
 type AuditKind = keyof typeof kinds;
 
 const sourceShare = 0.1;
-/** Enough for a request with a thousand ACLs. */
-const maxRequestLength = 256 * 1024;
+/** Characters of a request per line. Log collectors split or discard much longer lines. */
+const partLength = 16 * 1024;
+/** Longer than any name. */
+const maxStringLength = 4 * 1024;
+/** The pace of long requests and of changes over their limit, which keeps the log's buffer from overflowing. */
+const pacedLengthPerSecond = 4 * 1024 * 1024;
+const lineOverheadLength = 256;
 const maxFailedRequestLength = 1024;
 
 /** Counts the events of one kind, and limits how many are logged each second. */
@@ -48,10 +59,7 @@ class EventCounter {
     }
     this.total++;
     const fromSource = this.#loggedBySource.get(source) ?? 0;
-    if (this.#logged >= limit || fromSource >= limit * sourceShare) {
-      this.dropped++;
-      return false;
-    }
+    if (this.#logged >= limit || fromSource >= limit * sourceShare) return false;
     this.#logged++;
     this.#loggedBySource.set(source, fromSource + 1);
     return true;
@@ -61,11 +69,13 @@ class EventCounter {
 export class AuditLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
+  readonly #pace: TokenBucket;
   readonly #counters = new Map(Object.keys(kinds).map((kind) => [kind, new EventCounter()]));
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger;
     this.#clock = clock;
+    this.#pace = new TokenBucket(clock, pacedLengthPerSecond, 10);
   }
 
   /** The events of each kind since start-up, and how many of them were not logged. */
@@ -97,45 +107,93 @@ export class AuditLog {
     apply: () => Promise<Result>,
   ): Promise<Result> {
     const fields = { principal: name, host, onBehalfOf, action };
+    let result: Result;
     try {
-      const result = await apply();
-      this.#write('change', name, { ...fields, request: summarize(request, maxRequestLength) });
-      return result;
+      result = await apply();
     } catch (caught) {
       const { code, mayHaveBeenApplied } = HighwaterError.from(caught);
-      const maxLength = mayHaveBeenApplied ? maxRequestLength : maxFailedRequestLength;
-      this.#write(mayHaveBeenApplied ? 'change-in-doubt' : 'change-failed', name, {
-        ...fields,
-        request: summarize(request, maxLength),
-        code,
-      });
+      if (mayHaveBeenApplied)
+        await this.#writeInFull('change-in-doubt', name, { ...fields, code }, request);
+      else this.#write('change-failed', name, { ...fields, request: summarize(request), code });
       throw caught;
     }
+    await this.#writeInFull('change', name, fields, request);
+    return result;
   }
 
   #write(kind: AuditKind, source: string, fields: LogFields): void {
     const { perSecond, message } = kinds[kind];
-    const counter = this.#counters.get(kind);
-    if (counter?.admit(source, this.#clock.now(), perSecond))
+    const counter = this.#counter(kind);
+    if (counter.admit(source, this.#clock.now(), perSecond))
       this.#logger.info(`audit-${kind}`, message, { ...fields, sequence: counter.total });
+    else counter.dropped++;
+  }
+
+  /** Logs the request as data if it fits on one line, and otherwise as numbered parts of its JSON text. */
+  async #writeInFull(
+    kind: AuditKind,
+    source: string,
+    fields: LogFields,
+    request: object,
+  ): Promise<void> {
+    const { perSecond, message } = kinds[kind];
+    const counter = this.#counter(kind);
+    const isWithinLimit = counter.admit(source, this.#clock.now(), perSecond);
+    const sequence = counter.total;
+    let part = 0;
+    for (const { text, isLast } of jsonParts(request, partLength)) {
+      const isWhole = ++part === 1 && isLast;
+      const content = isWhole
+        ? { request: JSON.parse(text) as unknown }
+        : { requestText: text, part, isLast };
+      this.#logger.info(`audit-${kind}`, message, { ...fields, ...content, sequence });
+      if (!isWhole || !isWithinLimit) await this.#pace.take(lineOverheadLength + text.length);
+      if (!isLast) await yieldToEventLoop(this.#clock);
+    }
+  }
+
+  #counter(kind: AuditKind): EventCounter {
+    const counter = this.#counters.get(kind);
+    invariant(counter !== undefined, 'every kind of event has a counter');
+    return counter;
   }
 }
 
-/** Returns the request as plain data, or as truncated JSON text if it is too long. */
-function summarize(request: object, maxLength: number): unknown {
-  const data = withoutBytes(request);
-  const text = JSON.stringify(data);
-  return text.length <= maxLength ? data : `${text.slice(0, maxLength)}…`;
+/** Returns a failed request as plain data, or as the start of its JSON text if it is too long. */
+function summarize(request: object): unknown {
+  const [first] = jsonParts(request, maxFailedRequestLength);
+  return first?.isLast ? JSON.parse(first.text) : `${first?.text}…`;
 }
 
-function withoutBytes(value: unknown): unknown {
-  if (typeof value === 'bigint') return String(value);
-  if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Uint8Array) return '(hidden)';
-  if (Array.isArray(value)) return value.map(withoutBytes);
+/** Serializes lazily. A small request can repeat one long name for each of thousands of partitions. */
+function* jsonParts(request: object, length: number): Generator<{ text: string; isLast: boolean }> {
+  let text = '';
+  for (const token of jsonTokens(request))
+    for (text += token; text.length > length; text = text.slice(length))
+      yield { text: text.slice(0, length), isLast: false };
+  yield { text, isLast: true };
+}
+
+function* jsonTokens(value: unknown): Generator<string> {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
+    return yield scalarJson(value);
+  const isList = Array.isArray(value);
   const entries: Iterable<[unknown, unknown]> =
-    value instanceof Map ? value : Object.entries(value);
-  return Object.fromEntries(
-    Array.from(entries, ([key, item]) => [String(key), withoutBytes(item)]),
-  );
+    isList || value instanceof Map ? value.entries() : Object.entries(value);
+  let separator = '';
+  yield isList ? '[' : '{';
+  for (const [key, item] of entries) {
+    if (item === undefined) continue;
+    yield isList ? separator : `${separator}${scalarJson(String(key))}:`;
+    yield* jsonTokens(item);
+    separator = ',';
+  }
+  yield isList ? ']' : '}';
+}
+
+function scalarJson(value: unknown): string {
+  if (value instanceof Uint8Array) return '"(hidden)"';
+  if (typeof value === 'bigint') return `"${value}"`;
+  const isLong = typeof value === 'string' && value.length > maxStringLength;
+  return JSON.stringify(isLong ? `${value.slice(0, maxStringLength)}…` : value) ?? 'null';
 }

@@ -323,13 +323,14 @@ export class GroupApi {
     const failures = partitions.map(
       (ref) => this.checkTopic(context, 'read', ref) ?? toFailure(lookupError(metadata.image, ref)),
     );
-    const keys = partitions
-      .filter((_, index) => failures[index] === undefined)
-      .map((ref) => partitionKey(resolveTopicId(metadata.image, ref) ?? noTopicId, ref.partition));
+    const accepted = partitions.filter((_, index) => failures[index] === undefined);
+    const keys = accepted.map((ref) =>
+      partitionKey(resolveTopicId(metadata.image, ref) ?? noTopicId, ref.partition),
+    );
     const errors = await this.#options.admission.audited(
       context,
       'deleteOffsets',
-      { group, partitions },
+      { group, partitions: accepted },
       () => coordinator.shardFor(group).deleteOffsets(group, keys),
     );
     if (errors === undefined) throw unknownGroup(group);

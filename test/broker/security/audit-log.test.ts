@@ -47,4 +47,33 @@ describe('AuditLog', () => {
       },
     ]);
   });
+
+  it('logs all of a large change, and reads only a part of it in one tick', async () => {
+    const { time, lines, audit } = setUp();
+    let reads = 0;
+    const entry = {
+      get topic() {
+        reads++;
+        return 'x'.repeat(1_000);
+      },
+    };
+    const request = { partitions: [...Array<object>(500).fill(entry), { topic: 'wages' }] };
+    const changing = audit.change(principal('anna'), 'deleteOffsets', request, async () => 'done');
+    await time.advance(0);
+    expect(reads).toBeLessThan(50);
+    await time.advance(1_000);
+    expect(await changing).toBe('done');
+    expect(lines.map(({ fields }) => fields?.['requestText']).join('')).toBe(
+      JSON.stringify(request),
+    );
+    expect(lines.at(-1)?.fields).toMatchObject({ sequence: 1, part: lines.length, isLast: true });
+  });
+
+  it('logs every change of a request that makes thousands of them', async () => {
+    const { time, lines, audit } = setUp();
+    for (let group = 0; group < 1_200; group++)
+      void audit.change(principal('anna'), 'deleteGroup', { group }, async () => true);
+    await time.advance(1_000);
+    expect(lines).toHaveLength(1_200);
+  });
 });
