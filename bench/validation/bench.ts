@@ -1,9 +1,9 @@
 /** Measures what the leader spends on checking the records of a produced batch. */
 import { randomBytes } from 'node:crypto';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import { BatchInspector } from '../../broker/api/inspect/batch-inspector.ts';
-import { type InspectionJob, inspectBatch } from '../../broker/api/inspect/inspection.ts';
-import { InspectionThread } from '../../broker/api/inspect/node/inspection-thread.ts';
+import { BatchInspector } from '../../broker/storage/compression/batch-inspector.ts';
+import { type InspectionJob, inspectBatch } from '../../broker/storage/compression/inspection.ts';
+import { InspectionThreads } from '../../broker/storage/compression/node/inspection-threads.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { BatchBuilder, unsequenced } from '../../proto/records/batch-builder.ts';
@@ -71,10 +71,10 @@ function cpuNsPerRecord(job: InspectionJob): number {
 }
 
 async function loopDelayMs(job: InspectionJob): Promise<number> {
-  const inspector = new BatchInspector(nodeClock, new InspectionThread());
+  const inspector = new BatchInspector(nodeClock, new InspectionThreads());
   const delay = monitorEventLoopDelay({ resolution: 1 });
   delay.enable();
-  await Promise.all(Array.from({ length: 20 }, () => inspector.inspect(job)));
+  await Promise.all(Array.from({ length: 20 }, () => inspector.inspect(job, 'bench')));
   delay.disable();
   return delay.max / 1e6;
 }

@@ -11,6 +11,7 @@ import type { TransactionCoordinator } from '../coordinator/transaction/transact
 import type { QueueCoordinator } from '../queue/queue-coordinator.ts';
 import { QueueProgress } from '../queue/queue-progress.ts';
 import { ShareLeaders } from '../queue/share-leaders.ts';
+import { BatchInspector, type InspectionWorker } from '../storage/compression/batch-inspector.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
 import { NodeApi } from './admin/node-api.ts';
@@ -21,7 +22,6 @@ import { OffsetsApi } from './fetch/offsets-api.ts';
 import { GroupApi } from './group/group-api.ts';
 import { MembershipApi } from './group/membership-api.ts';
 import type { HostedPartitions } from './hosted-partitions.ts';
-import { BatchInspector, type InspectionWorker } from './inspect/batch-inspector.ts';
 import { GuardVerifier } from './lock/guard-verifier.ts';
 import { LockApi } from './lock/lock-api.ts';
 import { MetadataApi } from './metadata/metadata-api.ts';

@@ -19,7 +19,7 @@ import { quotaLimitNames } from '../../proto/model/quotas.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
 import { listQueues } from './queue-pages.ts';
-import { deadLetterSource, maxDecodedHeaders, readRecord } from './record-pages.ts';
+import { deadLetterSource, maxDecodedHeaders, type OpenBatch, readRecord } from './record-pages.ts';
 import type { RequestFields } from './request-fields.ts';
 import { listTransactions } from './transaction-pages.ts';
 
@@ -28,6 +28,7 @@ export type Operation = (
   client: Client,
   fields: RequestFields,
   limits: Required<RequestOptions>,
+  open: OpenBatch,
 ) => Promise<unknown>;
 
 export const queries: Readonly<Record<string, Operation>> = {
@@ -52,8 +53,8 @@ export const queries: Readonly<Record<string, Operation>> = {
     transactions.describe(fields.required('id'), limits),
   locks: listLocks,
   lock: describeLock,
-  value: async (client, fields, { signal }) =>
-    (await readRecord(client, fields, signal)).value() ?? Buffer.alloc(0),
+  value: async (client, fields, { signal }, open) =>
+    (await readRecord(client, fields, signal, open)).value() ?? Buffer.alloc(0),
 };
 
 export const actions: Readonly<Record<string, Operation>> = {
@@ -179,8 +180,9 @@ async function sendBack(
   client: Client,
   fields: RequestFields,
   limits: Required<RequestOptions>,
+  open: OpenBatch,
 ): Promise<WrittenView> {
-  const letter = await readRecord(client, fields, limits.signal);
+  const letter = await readRecord(client, fields, limits.signal, open);
   const headers = letter.headers(maxDecodedHeaders);
   const source = deadLetterSource(headers);
   if (source === undefined || headers.length < letter.headerCount())

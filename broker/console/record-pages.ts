@@ -3,7 +3,7 @@
  * bytes and time. Long values are truncated and flagged.
  */
 
-import type { Client, ReadStart } from '../../client/index.ts';
+import type { Client, ReadBatch, ReadStart } from '../../client/index.ts';
 import type { FieldView, RecordsResponse, RecordView } from '../../proto/console/messages.ts';
 import { isTopicName } from '../../proto/metadata/topic-name.ts';
 import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
@@ -14,6 +14,8 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import { FairQueue } from '../../proto/runtime/concurrency.ts';
 import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
+import { IndexedBatch } from '../queue/indexed-batch.ts';
+import { type BatchInspector } from '../storage/compression/batch-inspector.ts';
 import { invalidField, RequestFields } from './request-fields.ts';
 
 export interface RecordsQuery {
@@ -76,11 +78,24 @@ function parseSearch(text: string, scope: string): Search {
   return { text, bytes: Buffer.from(text), scopes: scope === '' ? searchScopes : [scope] };
 }
 
+/** Returns a cursor before the first record of a batch that is in the reader's range. */
+export type OpenBatch = (batch: ReadBatch) => Promise<RecordCursor>;
+
+/** Opens batches for one user. `ReadBatch.cursor` would decompress them on the broker's event loop. */
+export function batchOpener(inspector: BatchInspector, clock: Clock, principal: string): OpenBatch {
+  return async ({ buffer, header, place }) => {
+    const records = await inspector.readRecords(buffer, header, principal);
+    const batch = await IndexedBatch.open(buffer, header, records, clock);
+    return batch.cursorBefore(batch.indexFrom(place.from));
+  };
+}
+
 /** Reads one page, stopping at the current high watermark. */
 export type ReadRecords = (
   client: Client,
   query: RecordsQuery,
   requestSignal: AbortSignal,
+  open: OpenBatch,
 ) => Promise<RecordsResponse>;
 
 /**
@@ -90,7 +105,7 @@ export type ReadRecords = (
 export function createRecordPageReader(clock: Clock): ReadRecords {
   const queue = new FairQueue<string>();
   const throttle = new TokenBucket(clock, searchBytesPerSecond);
-  return async (client, query, requestSignal) => {
+  return async (client, query, requestSignal, open) => {
     const { topic, partition, replica } = query;
     const timeout = new AbortController();
     const timer = clock.after(timeoutMs, () => timeout.abort());
@@ -99,7 +114,7 @@ export function createRecordPageReader(clock: Clock): ReadRecords {
     try {
       const queueKey = `${topic}/${partition} at ${replica}`;
       return await queue.run(queueKey, context, () =>
-        readPage(client, query, { clock, throttle, signal }),
+        readPage(client, query, open, { clock, throttle, signal }),
       );
     } catch (caught) {
       if (!timeout.signal.aborted) throw caught;
@@ -134,6 +149,7 @@ function readBatches(
 async function readPage(
   client: Client,
   query: RecordsQuery,
+  open: OpenBatch,
   { clock, throttle, signal }: { clock: Clock; throttle: TokenBucket; signal: AbortSignal },
 ): Promise<RecordsResponse> {
   const { partition, count, search } = query;
@@ -146,10 +162,9 @@ async function readPage(
   if (search !== undefined) await throttle.take(0);
   for await (const batch of readBatches(client, query, signal)) {
     deadlineMs ??= clock.now() + maxSearchMs;
-    const cursor = batch.cursor();
+    const cursor = await open(batch);
     const { place } = batch;
     while (cursor.next() && cursor.offset < (place.to ?? Number.POSITIVE_INFINITY)) {
-      if (cursor.offset < place.from) continue;
       const isSearchOver =
         search !== undefined &&
         next !== null &&
@@ -198,6 +213,7 @@ export async function readRecord(
   client: Client,
   fields: RequestFields,
   signal: AbortSignal,
+  open: OpenBatch,
 ): Promise<RecordCursor> {
   const [topic, partition, offset] = [
     fields.required('topic'),
@@ -206,8 +222,8 @@ export async function readRecord(
   ];
   const query = { topic, partition, from: { offset: BigInt(offset) }, replica: undefined };
   for await (const batch of readBatches(client, query, signal)) {
-    const cursor = batch.cursor();
-    while (cursor.next()) if (cursor.offset === offset) return cursor;
+    const cursor = await open(batch);
+    if (cursor.next() && cursor.offset === offset) return cursor;
     if (cursor.header.lastOffset >= offset) break;
   }
   throw new HighwaterError(

@@ -76,7 +76,7 @@ export class NodeHttp {
   /** Adds the metrics and console routes, once the roles exist. */
   serve(options: NodeHttpOptions): Scrape {
     const { config, runtime, endpoint, access } = options;
-    const { clock, logger, certificates } = runtime;
+    const { clock, logger, certificates, inspectionWorker } = runtime;
     const node = createNodeView({ ...options, clock, certificates, audit: access.audit });
     const address = usesHttps(config) ? `https://${this.address}` : this.address;
     this.#console = createConsoleBackend({
@@ -92,7 +92,7 @@ export class NodeHttp {
     this.#renderMetrics = coalesceScrapes(metrics, clock);
     const scrape = createScrape(metrics, clock, metricsAccessCheck(config, access));
     serveMetrics(this.#server, scrape);
-    serveConsole(this.#server, { ...this.#console, config, clock, access });
+    serveConsole(this.#server, { ...this.#console, config, clock, access, inspectionWorker });
     return scrape;
   }
 

@@ -30,8 +30,6 @@ import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
-import type { InspectionWorker } from '../api/inspect/batch-inspector.ts';
-import { InspectionThread } from '../api/inspect/node/inspection-thread.ts';
 import { withFormatCheck } from '../backup/bucket-check.ts';
 import type { InternalTopic } from '../coordinator/runtime/coordinator-runtime.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
@@ -45,6 +43,8 @@ import {
   openCertificates,
   usesHttps,
 } from '../security/certificates.ts';
+import type { InspectionWorker } from '../storage/compression/batch-inspector.ts';
+import { InspectionThreads } from '../storage/compression/node/inspection-threads.ts';
 import type { LogLimits } from '../storage/log-config.ts';
 import { openObjectStore } from '../tiering/object-store/open.ts';
 import type { TieringLimits } from '../tiering/tiering-context.ts';
@@ -69,7 +69,7 @@ export interface NodeRuntime {
   createHttpServer(): HttpServer;
   /** The kernel's boot ID. If it has changed, unflushed data in the page cache was lost. */
   readonly bootId: string;
-  /** Decompresses large batches. Without it, they are decompressed on the event loop. */
+  /** Compresses and decompresses large batches. Without it, that happens on the event loop. */
   readonly inspectionWorker?: InspectionWorker;
   /** The bucket for tiered topics and backups. Absent without the `remote-storage` setting. */
   readonly objectStore?: ObjectStore | undefined;
@@ -169,7 +169,7 @@ export function createNodeRuntime(
     createHttpServer: () =>
       createHttpServer(logger, shares.http, usesHttps(config) ? tls : undefined),
     bootId: bootId(),
-    inspectionWorker: new InspectionThread(),
+    inspectionWorker: new InspectionThreads(),
     logLimits: shares.logs,
     absolutePath: (path) => resolve(path),
     readText: (path) => readFileSync(path, 'utf8'),

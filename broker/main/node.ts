@@ -322,6 +322,7 @@ class NodeLifecycle {
     const brokerEpoch = grantedEpoch ?? this.#directory?.cleanShutdown?.brokerEpoch;
     await this.#rpc?.stop(responseDrainMs);
     await this.#controller?.stop();
+    this.#runtime.inspectionWorker?.cancelAll();
     await this.#stores?.logs.close({ brokerEpoch });
     await this.#release();
     logger.info('node-stopped', 'Shut down cleanly.');

@@ -45,6 +45,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
     directory,
     clock,
     random: runtime.logRandom ?? runtime.random,
+    inspectionWorker: runtime.inspectionWorker,
     expiryTime: () => options.time.confirmed(),
     logger,
     meta,

@@ -14,6 +14,7 @@ import { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { RawRecords } from '../storage/cleaner/batch-rewrite.ts';
+import { type LogAccess } from './queue-logs.ts';
 
 /** Larger slices are sent uncompressed, because compressing them would block the event loop. */
 const maxRecompressedBytes = 256 * 1024;
@@ -90,29 +91,34 @@ export class IndexedBatch {
 
   /** A cursor on a record, which continues with the following ones. */
   cursorAt(index: number): RecordCursor {
+    const cursor = this.cursorBefore(index);
+    cursor.next();
+    return cursor;
+  }
+
+  /** A cursor whose `next` moves to this record. */
+  cursorBefore(index: number): RecordCursor {
     const header = { ...this.header, recordCount: this.header.recordCount - index };
-    const cursor = new RecordCursor(header, {
+    return new RecordCursor(header, {
       bytes: this.#records,
       from: this.#startOf(index),
       to: this.#records.length,
     });
-    cursor.next();
-    return cursor;
   }
 
   /**
    * A batch with the records at these ascending indexes, shaped as if compaction had removed the rest.
    * Returns the stored batch if that is no larger.
    */
-  slice(indexes: readonly number[]): Buffer {
+  slice(indexes: readonly number[], tryCompress: LogAccess['tryCompress']): Buffer {
     const { recordCount, compression, attributes } = this.header;
     if (indexes.length === recordCount) return this.#stored;
     const plain = this.#spans(indexes);
     const plainBytes = totalLength(plain);
     const compressed =
-      plainBytes > maxRecompressedBytes
+      compression === 0 || plainBytes > maxRecompressedBytes
         ? undefined
-        : findCodec(compression)?.compress(Buffer.concat(plain));
+        : tryCompress({ bytes: Buffer.concat(plain), compression });
     const isCompressed = compressed !== undefined && compressed.length < plainBytes;
     const parts = [
       this.#stored.subarray(0, batchHeaderBytes),

@@ -7,6 +7,7 @@ import type { Offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { PlainRecord } from '../../proto/records/record-writer.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
+import { type CompressionJob } from '../storage/compression/inspection.ts';
 
 export interface QueueLogs {
   /** Whether this broker leads a partition. Cheaper than `findLed`. */
@@ -35,6 +36,8 @@ export interface LogAccess {
   read(partition: TopicIdPartition, from: Offset, maxBytes: number): Promise<readonly Buffer[]>;
   /** Returns the uncompressed records of the batch at `header.at`, without blocking the event loop. */
   decompress(bytes: Buffer, header: BatchHeader): Promise<Buffer>;
+  /** Returns undefined if this tick has no time left for it. */
+  readonly tryCompress: (job: CompressionJob) => Buffer | undefined;
   /** Looks up an end of the log or a timestamp. A timestamp after the last record means `latest`. */
   findOffset(partition: TopicIdPartition, target: 'earliest' | 'latest' | number): Promise<Offset>;
   /** Throws PERMISSION_DENIED unless the owner of the dead-letter route may copy from topic `source`. */

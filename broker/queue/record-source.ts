@@ -160,6 +160,13 @@ export class RecordSource {
     return { selected, found, missing };
   }
 
+  /** Encodes selected records for a worker. */
+  toBatches(selected: readonly SelectedRecords[]): Buffer[] {
+    return selected.map(({ batch, indexes }) =>
+      batch.slice(indexes, this.#options.log.tryCompress),
+    );
+  }
+
   /** The timestamp of the first record in a short read from an offset. */
   async timestampFrom(at: Offset): Promise<number | undefined> {
     const { batches } = await this.#chunkAt(at, minReadBytes);

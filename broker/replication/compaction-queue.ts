@@ -39,6 +39,8 @@ interface Entry {
   /** Whether the log is in a lane. A blocked one is not, until it is offered again. */
   isScheduled: boolean;
   isBlocked: boolean;
+  /** The outcome of the failure that was last logged. */
+  loggedOutcome?: string;
 }
 
 interface Lane {
@@ -85,7 +87,7 @@ export class CompactionQueue {
   offer(driver: PartitionDriver): void {
     const { clock, logs } = this.#options;
     const fresh = { driver, sinceMs: clock.now(), isScheduled: false, isBlocked: false };
-    const entry = this.#entries.get(logName(driver)) ?? fresh;
+    const entry: Entry = this.#entries.get(logName(driver)) ?? fresh;
     this.#entries.set(logName(driver), entry);
     entry.driver = driver;
     if (entry.isScheduled) return;
@@ -178,7 +180,13 @@ export class CompactionQueue {
     return 'blocked';
   }
 
-  #warnBlocked({ topicId, partition }: PartitionDriver, details: Record<string, string>): void {
+  /** Logs a failure once, although the log is tried again at every check. */
+  #warnBlocked(driver: PartitionDriver, details: { outcome: string; error?: string }): void {
+    const { topicId, partition } = driver;
+    const entry = this.#entries.get(logName(driver));
+    if (entry === undefined || entry.loggedOutcome === details.outcome || this.#throttle.isClosed)
+      return;
+    entry.loggedOutcome = details.outcome;
     const message =
       'Cannot compact a log, because of corruption, a full disk or an I/O error (see "outcome"); will retry.';
     const topic = this.#options.topicName(topicId);

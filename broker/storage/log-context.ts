@@ -10,6 +10,7 @@ import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
+import { BatchInspector, type InspectionWorker } from './compression/batch-inspector.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
 import { BackgroundFlusher } from './flush/background-flusher.ts';
@@ -50,6 +51,7 @@ export interface StorageOptions {
   readonly meta: KeyValueStore;
   /** An `unsynced` store with the tables `indexTables`. Closed on shutdown or failed startup. */
   readonly index: KeyValueStore;
+  readonly inspectionWorker?: InspectionWorker | undefined;
   readonly limits?: Partial<LogLimits>;
   /** Returns the settings of a log's topic. Called when the log is first used. */
   configOf(key: TopicIdPartition): LogConfig;
@@ -94,6 +96,8 @@ export interface LogContext extends BaseContext {
   readonly backgroundFlusher: BackgroundFlusher;
   /** Calls `writer.pump()` at the end of the current event-loop tick. */
   readonly pumpSoon: (writer: { pump(): void }) => void;
+  /** Opens and recompresses batches for compaction. */
+  readonly inspector: BatchInspector;
   readonly loads: Semaphore;
   readonly byteCounts: Semaphore;
   readonly indexScans: Semaphore;
@@ -180,6 +184,7 @@ export async function createLogContext(
     flushLatency: latency,
     backgroundFlusher: new BackgroundFlusher(clock),
     pumpSoon: batchPerTick(clock, (writer) => writer.pump()),
+    inspector: new BatchInspector(clock, options.inspectionWorker),
     loads: new Semaphore(maxConcurrentLoads),
     byteCounts: new Semaphore(maxConcurrentByteCounts),
     indexScans: new Semaphore(maxConcurrentIndexScans),

@@ -214,6 +214,11 @@ export class ReadBatch implements Iterable<ReadRecord> {
     });
   }
 
+  /** @internal The buffer that holds the batch at `header.at`. */
+  get buffer(): Buffer {
+    return this.#bytes;
+  }
+
   /** True for control batches, which readers and consumers skip. */
   get isControl(): boolean {
     return (this.header.attributes & attributeBits.control) !== 0;

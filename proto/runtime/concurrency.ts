@@ -16,7 +16,7 @@ export class Semaphore {
   async run<Result>(task: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     signal?.throwIfAborted();
     if (this.#permits > 0) this.#permits--;
-    else await this.#waitForPermit(signal);
+    else await waitForPermit(this.#waiters, signal);
     try {
       return await task();
     } finally {
@@ -25,21 +25,6 @@ export class Semaphore {
       if (next === undefined) this.#permits++;
       else next();
     }
-  }
-
-  #waitForPermit(signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve, reject) => {
-      const grant = (): void => {
-        signal?.removeEventListener('abort', cancel);
-        resolve();
-      };
-      const cancel = (): void => {
-        this.#waiters.splice(this.#waiters.indexOf(grant), 1);
-        reject(signal?.reason);
-      };
-      this.#waiters.push(grant);
-      signal?.addEventListener('abort', cancel, { once: true });
-    });
   }
 }
 
@@ -84,6 +69,90 @@ export class FairQueue<Key> {
       if (--queue.callers === 0) this.#queues.delete(key);
     }
   }
+}
+
+interface Share {
+  usedMs: number;
+  running: number;
+  readonly waiters: (() => void)[];
+}
+
+/**
+ * A semaphore that principals share by time. A free permit goes to the one whose tasks have run for
+ * the shortest time, however many it has queued. A task cannot be interrupted, so one principal gets
+ * at most half of the permits.
+ */
+export class FairSemaphore {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #permitsEach: number;
+  readonly #shares = new Map<string, Share>();
+  #running = 0;
+  /** The usage at which a newcomer starts, so that idle time earns no credit. */
+  #baselineMs = 0;
+
+  constructor(clock: Pick<Clock, 'now'>, permitsEach: number) {
+    this.#clock = clock;
+    this.#permitsEach = permitsEach;
+  }
+
+  /** If `signal` aborts before the task starts, rejects with its reason and skips the task. */
+  async run<Result>(
+    principal: string,
+    task: () => Promise<Result>,
+    signal?: AbortSignal,
+  ): Promise<Result> {
+    signal?.throwIfAborted();
+    const share = this.#shares.get(principal) ?? { usedMs: 0, running: 0, waiters: [] };
+    share.usedMs = Math.max(share.usedMs, this.#baselineMs);
+    this.#shares.set(principal, share);
+    const granted = waitForPermit(share.waiters, signal);
+    this.#grant();
+    await granted;
+    const startMs = this.#clock.now();
+    try {
+      return await task();
+    } finally {
+      // The minimum makes principals alternate even if the clock stands still.
+      share.usedMs += Math.max(1, this.#clock.now() - startMs);
+      share.running--;
+      this.#running--;
+      this.#grant();
+      if (this.#running === 0) this.#shares.clear();
+    }
+  }
+
+  #grant(): void {
+    if (this.#running === 2 * this.#permitsEach) return;
+    let next: Share | undefined;
+    for (const [principal, share] of this.#shares) {
+      const { usedMs, running, waiters } = share;
+      if (running + waiters.length === 0 && usedMs <= this.#baselineMs)
+        this.#shares.delete(principal);
+      const mayRun = waiters.length > 0 && running < this.#permitsEach;
+      if (mayRun && (next === undefined || usedMs < next.usedMs)) next = share;
+    }
+    if (next === undefined) return;
+    this.#baselineMs = Math.max(this.#baselineMs, next.usedMs);
+    this.#running++;
+    next.running++;
+    next.waiters.shift()?.();
+  }
+}
+
+/** Queues a function that grants the permit. An abort removes it from the queue. */
+function waitForPermit(waiters: (() => void)[], signal: AbortSignal | undefined): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const grant = (): void => {
+      signal?.removeEventListener('abort', cancel);
+      resolve();
+    };
+    const cancel = (): void => {
+      waiters.splice(waiters.indexOf(grant), 1);
+      reject(signal?.reason);
+    };
+    waiters.push(grant);
+    signal?.addEventListener('abort', cancel, { once: true });
+  });
 }
 
 /**

@@ -31,9 +31,9 @@ import {
 } from '../../cluster/metadata-source.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { type Admission, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
 import { type DeleteRecordsRequest, deleteRecords } from './delete-records.ts';
 import {

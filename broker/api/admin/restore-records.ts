@@ -9,8 +9,8 @@ import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import type { HostedPartitions } from '../hosted-partitions.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import { findLeader } from './delete-records.ts';
 
 export interface RestoreRecordsRequest {
@@ -92,7 +92,7 @@ async function validate({ inspector }: Dependencies, bytes: Buffer): Promise<Bat
         'INVALID_REQUEST',
         `a request may restore at most ${maxRestoredBatches} batches`,
       );
-    const verdict = await inspector.inspect({ bytes, header });
+    const verdict = await inspector.inspect({ bytes, header }, 'restore');
     if (verdict.kind === 'error') throw new HighwaterError(verdict.code, verdict.reason);
     at += header.byteLength;
   }

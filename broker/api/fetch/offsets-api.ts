@@ -5,10 +5,10 @@ import { createFailure, errorToFailure, type Failure } from '../../../proto/mode
 import type { PartitionNumber, PartitionRef, TopicId } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
-import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore, Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { checkLeaderEpoch, highWatermarkUnknown, withLeaderHint } from '../hosted-partitions.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { RequestContext } from '../request.ts';
 import type { FetchApiOptions } from './fetch-api.ts';
 import type { PendingProof } from './leadership-prover.ts';
@@ -65,12 +65,14 @@ const maxConcurrentSearches = 8;
 
 export class OffsetsApi {
   readonly #options: OffsetsApiOptions;
-  readonly #searches = new Semaphore(maxConcurrentSearches);
+  readonly #searches: FairSemaphore;
   /** Separate, so that a slow bucket delays no search in other topics. */
-  readonly #remoteSearches = new Semaphore(maxConcurrentSearches);
+  readonly #remoteSearches: FairSemaphore;
 
   constructor(options: OffsetsApiOptions) {
     this.#options = options;
+    this.#searches = new FairSemaphore(options.clock, maxConcurrentSearches);
+    this.#remoteSearches = new FairSemaphore(options.clock, maxConcurrentSearches);
   }
 
   /**
@@ -147,7 +149,7 @@ export class OffsetsApi {
   async #locate(
     replica: Partition,
     { target, readUncommitted = false }: OffsetQuery,
-    { queueSlots, searchCutoff }: Lookup,
+    { context, queueSlots, searchCutoff }: Lookup,
   ): Promise<Pick<OffsetResult, 'position' | 'timestamp'>> {
     const { log } = replica;
     if (log.remote !== undefined && dependsOnManifest(target)) await log.remote.refresh();
@@ -165,11 +167,14 @@ export class OffsetsApi {
     }
     if (target === 'max-timestamp' && !isEndKnown) throw highWatermarkUnknown();
     if (target !== 'latest') {
-      const scope = { replica, inspector: this.#options.inspector, below };
+      const principal = context.principal.name;
+      const scope = { replica, principal, inspector: this.#options.inspector, below };
       const search = () =>
         target === 'max-timestamp' ? findMaxTimestamp(scope) : findByTimestamp(scope, target);
       const searches = log.remote === undefined ? this.#searches : this.#remoteSearches;
-      const found = await queueSlots.run(() => searches.run(search, searchCutoff.signal));
+      const found = await queueSlots.run(() =>
+        searches.run(principal, search, searchCutoff.signal),
+      );
       if (found !== undefined)
         return { position: withEpoch(replica, found.offset), timestamp: found.timestamp };
     }

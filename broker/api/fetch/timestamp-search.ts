@@ -3,19 +3,20 @@
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
 import type { Partition } from '../../replication/partition.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import type { TimedOffset } from '../inspect/inspection.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
+import type { TimedOffset } from '../../storage/compression/inspection.ts';
 
 export interface SearchScope {
   readonly replica: Partition;
   readonly inspector: BatchInspector;
+  readonly principal: string;
   /** Records at or above this offset are ignored. */
   readonly below: Offset;
 }
 
 /** Finds the first record with a timestamp of at least `timestamp`. */
 export async function findByTimestamp(
-  { replica, inspector, below }: SearchScope,
+  { replica, inspector, principal, below }: SearchScope,
   timestamp: number,
 ): Promise<TimedOffset | undefined> {
   for (let from = replica.logStartOffset; from < below; ) {
@@ -28,7 +29,10 @@ export async function findByTimestamp(
     }
     const header = nextBatch(bytes, 0);
     if (header.kind !== 'batch') return batch;
-    const result = await inspector.inspect({ bytes, header, find: { ...batch, timestamp } });
+    const result = await inspector.inspect(
+      { bytes, header, find: { ...batch, timestamp } },
+      principal,
+    );
     // The start of an undecodable batch may be too early, but it skips nothing.
     if (result.kind === 'error') return batch;
     if (result.found !== undefined) return result.found;

@@ -18,6 +18,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Operation } from '../../security/authorizer.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import type { Admission } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
 import {
@@ -32,7 +33,6 @@ import {
   requiresLeader,
 } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic } from '../hosted-partitions.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { ProduceApi } from '../produce/produce-api.ts';
 import type {
   PartitionWrite,

@@ -2,7 +2,7 @@
  * Decodes fetched batches for clients that have no batch parser.
  *
  * Producers control the batches, and a small one can expand to `maxDecompressedBytes`. The broker
- * therefore decodes one response at a time, in time slices, and limits the work spent on each.
+ * therefore decodes one response per principal at a time, in slices, and limits the work spent on each.
  */
 
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
@@ -14,13 +14,13 @@ import { decompressionLimit } from '../../../proto/records/compression/codecs.ts
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore, Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { reserveShare } from '../admission.ts';
 import { totalBatchBytes } from '../fetch/fetch-api.ts';
 import type { PartitionData, PartitionRead } from '../fetch/partition-reader.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { RequestContext } from '../request.ts';
 
 export interface FetchedRecord extends PlainRecord {
@@ -46,11 +46,12 @@ const skippedRecordsPerSlice = 100_000;
 export class RecordDecoder {
   readonly #clock: Clock;
   readonly #inspector: BatchInspector;
-  readonly #semaphore = new Semaphore(1);
+  readonly #semaphore: FairSemaphore;
   readonly #queued = new MemoryBudget(limits.maxUndecodedBytes);
 
   constructor(clock: Clock, inspector: BatchInspector) {
     this.#clock = clock;
+    this.#semaphore = new FairSemaphore(clock, 1);
     this.#inspector = inspector;
   }
 
@@ -64,13 +65,17 @@ export class RecordDecoder {
     if (bytes === 0) return fetched.map(({ data }) => withRecords(data, []));
     const account = reserveShare(this.#queued, context, bytes, 'waiting to be decoded');
     try {
-      return await this.#semaphore.run(async () => {
-        await yieldToEventLoop(this.#clock);
-        const builder = new ResponseBuilder(this.#clock, this.#inspector, context.signal, maxBytes);
-        const results: PartitionRecords[] = [];
-        for (const partition of fetched) results.push(await builder.add(partition));
-        return results;
-      }, context.signal);
+      return await this.#semaphore.run(
+        context.principal.name,
+        async () => {
+          await yieldToEventLoop(this.#clock);
+          const builder = new ResponseBuilder(this.#clock, this.#inspector, context, maxBytes);
+          const results: PartitionRecords[] = [];
+          for (const partition of fetched) results.push(await builder.add(partition));
+          return results;
+        },
+        context.signal,
+      );
     } finally {
       account.close();
     }
@@ -81,15 +86,15 @@ export class RecordDecoder {
 class ResponseBuilder {
   readonly #slice: TimeSlice;
   readonly #inspector: BatchInspector;
-  readonly #signal: AbortSignal;
+  readonly #context: RequestContext;
   #freeBytes: number;
   #recordCount = 0;
   #decompressedBytes = 0;
 
-  constructor(clock: Clock, inspector: BatchInspector, signal: AbortSignal, maxBytes: number) {
+  constructor(clock: Clock, inspector: BatchInspector, context: RequestContext, maxBytes: number) {
     this.#slice = new TimeSlice(clock, { maxMs: 5 });
     this.#inspector = inspector;
-    this.#signal = signal;
+    this.#context = context;
     this.#freeBytes = maxBytes;
   }
 
@@ -108,7 +113,7 @@ class ResponseBuilder {
       if (this.#freeBytes <= 0 || this.#decompressedBytes >= limits.maxDecompressedBytes)
         return partial;
       if (this.#slice.isExhausted) await this.#slice.yield();
-      this.#signal.throwIfAborted();
+      this.#context.signal.throwIfAborted();
       const header = nextBatch(bytes, at);
       if (header.kind !== 'batch') return { ...partial, failure: createFailure('CORRUPT_LOG') };
       const { next, failure } = await this.#addBatch(bytes, header, read, records);
@@ -152,7 +157,10 @@ class ResponseBuilder {
   }
 
   async #open(bytes: Buffer, header: BatchHeader): Promise<RecordCursor | DecodeProblem> {
-    const result = await this.#inspector.inspect({ bytes, header, keepsRecords: true });
+    const result = await this.#inspector.inspect(
+      { bytes, header, keepsRecords: true },
+      this.#context.principal.name,
+    );
     if (result.kind === 'error') {
       if (result.code === 'OVERLOADED') throw new HighwaterError(result.code, result.reason);
       // A rejected batch may have been decompressed up to its limit.

@@ -15,8 +15,12 @@ import {
   missingKeyError,
 } from '../../../proto/records/produce-check.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type {
+  Inspection,
+  InspectionJob,
+  UnreadableBatch,
+} from '../../storage/compression/inspection.ts';
 import type { HostedPartition } from '../hosted-partitions.ts';
-import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
 import { isAlreadyWritten } from './append-gate.ts';
 
 /** Checks the size, header and checksum, which needs no decompression. */

@@ -31,6 +31,12 @@ import type { ProducerIdentity } from '../../coordinator/transaction/core/transa
 import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Principal } from '../../security/authenticator.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
+import type {
+  Inspection,
+  InspectionJob,
+  UnreadableBatch,
+} from '../../storage/compression/inspection.ts';
 import type { Admission, PendingWrites } from '../admission.ts';
 import {
   checkLeaderEpoch,
@@ -39,8 +45,6 @@ import {
   internalTopicFailure,
   withLeaderHint,
 } from '../hosted-partitions.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
-import type { Inspection, InspectionJob, UnreadableBatch } from '../inspect/inspection.ts';
 import { authorizeLock } from '../lock/guard-verifier.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../request.ts';
 import {
@@ -130,7 +134,7 @@ const maxTimeoutMs = 120_000;
 /** A write takes up to 30 µs, so a request with more continues in a later tick. */
 const writesPerTurn = 1024;
 /** So does a request with more bytes, which all have to be checksummed and parsed. */
-const bytesPerTurn = limits.maxRpcMessageBytes;
+const bytesPerTurn = 4 * 1024 * 1024;
 /** For this long after an election, batches may still be in flight to the previous leader. */
 const handoverMs = 60_000;
 const overloaded = {
@@ -309,7 +313,8 @@ export class ProduceApi {
         pollMs: (elapsedMs) => 1 + elapsedMs / 8,
       });
       plan.isOverloaded = !isFree;
-    } else plan.inspection = await inspector.inspectInWorker(obstacle.job);
+    } else
+      plan.inspection = await inspector.inspectInWorker(obstacle.job, plan.writer.principal.name);
   }
 
   /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
@@ -410,12 +415,14 @@ export class ProduceApi {
     const failure =
       internalTopicFailure(topic.name) ?? checkLeaderEpoch(partitions, write, replica);
     if (failure !== undefined) return rejected(failure);
-    const batch = toBatch(data, plan.shouldCopy, clock);
+    const batch = toBatch(data, plan.shouldCopy && !plan.isOverloaded, clock);
     const mayResume = this.#mayResume(plan, replica, write, index);
+    // The rest of an overloaded request is rejected in one tick, so it must not be checksummed.
+    const unchecked = plan.isOverloaded ? readBatchHeader(batch, 0) : undefined;
+    if (unchecked?.kind === 'batch') return rejectBatch(replica, unchecked, overloaded);
     const sent = validateHeader(batch, hosted);
     if (sent.kind === 'error')
       return rejected(createFailure(sent.code, { message: sent.reason, outcome: 'not-written' }));
-    if (plan.isOverloaded) return rejectBatch(replica, sent, overloaded);
     if (plan.waitsForBusyLog && isBusy(replica, sent))
       return { kind: 'waiting', obstacle: { kind: 'busy-log', replica, header: sent } };
     const job = { bytes: batch, header: mayResume ? { ...sent, mayResume } : sent };

@@ -10,11 +10,11 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LogAccess, QueueLogs } from '../../queue/queue-logs.ts';
 import { queueCallTimeoutMs } from '../../queue/share-session.ts';
+import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { type Admission, brokerContext } from '../admission.ts';
 import type { FetchApi } from '../fetch/fetch-api.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
 import { type HostedPartitions, internalTopicFailure, noTopicId } from '../hosted-partitions.ts';
-import type { BatchInspector } from '../inspect/batch-inspector.ts';
 import type { PlainRecordsApi } from '../plain/plain-records-api.ts';
 import type { RequestContext } from '../request.ts';
 import { routeBlockedReason } from './dead-letter-route.ts';
@@ -77,12 +77,8 @@ function logAccess(
       if (data?.failure !== undefined && data.batchBytes === 0) throw failureToError(data.failure);
       return data?.batches ?? [];
     },
-    async decompress(bytes, header) {
-      const result = await inspector.inspect({ bytes, header, keepsRecords: true });
-      if (result.kind !== 'error') return result.records;
-      const message = `cannot open the batch at offset ${header.baseOffset}: ${result.reason}`;
-      throw new HighwaterError(result.code, message);
-    },
+    decompress: (bytes, header) => inspector.readRecords(bytes, header, 'queues'),
+    tryCompress: (job) => inspector.tryCompressInline(job),
     async findOffset({ topicId, partition }, wanted) {
       const targets = [wanted, 'latest'] as const;
       const queries = targets.map((target) => ({ topicId, topic: '', partition, target }));

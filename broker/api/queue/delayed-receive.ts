@@ -174,7 +174,7 @@ export class DelayedReceive {
       const reading = leader.source
         .select(offsets, freeBytes)
         .then(({ selected, found, missing }) => {
-          const batches = selected.map(({ batch, indexes }) => batch.slice(indexes));
+          const batches = leader.source.toBatches(selected);
           if (account.used > 0 && totalLength(batches) > freeBytes) return;
           account.charge(totalLength(batches));
           reservation.content = { batches, found, missing };

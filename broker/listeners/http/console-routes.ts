@@ -4,15 +4,24 @@ import type { Client } from '../../../client/index.ts';
 import type { SessionResponse } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ClientPool } from '../../console/client-pool.ts';
 import { createGroupsReader, readGroups } from '../../console/group-pages.ts';
 import type { LiveFeed, Viewer } from '../../console/live-feed.ts';
 import { actions, type Operation, queries } from '../../console/operations.ts';
-import { createRecordPageReader, parseRecordsQuery } from '../../console/record-pages.ts';
+import {
+  batchOpener,
+  createRecordPageReader,
+  parseRecordsQuery,
+} from '../../console/record-pages.ts';
 import { RequestFields } from '../../console/request-fields.ts';
 import type { AccessControl } from '../../security/access-control.ts';
 import type { Principal } from '../../security/authenticator.ts';
+import {
+  BatchInspector,
+  type InspectionWorker,
+} from '../../storage/compression/batch-inspector.ts';
 import {
   checkConsoleRequest,
   consoleAccess,
@@ -43,6 +52,7 @@ export interface ConsoleRoutesOptions {
   readonly access: AccessControl;
   readonly feed: LiveFeed;
   readonly clients: ClientPool;
+  readonly inspectionWorker?: InspectionWorker | undefined;
 }
 
 type ApiHandler = (
@@ -71,6 +81,7 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
         // Handlers clean up when the connection closes, which it may have done during the login.
         if (request.socket.destroyed)
           throw new HighwaterError('CANCELLED', 'the browser has disconnected');
+        beginActivity(`console ${path}`, principal.name);
         await handler(request, response, principal);
       } catch (caught) {
         sendJsonError(response, caught);
@@ -80,7 +91,8 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
     clients.get(authorization === undefined ? undefined : { name, host, authorization });
   const readRecords = createRecordPageReader(clock);
   const readGroupsJson = createGroupsReader(clock);
-  const handlerFor = operationHandlers(clock, clientFor);
+  const inspector = new BatchInspector(clock, options.inspectionWorker);
+  const handlerFor = operationHandlers(clock, inspector, clientFor);
   const findGroups = handlerFor((client, fields, { signal }) =>
     readGroups(client, clock, signal, fields.text('filter')),
   );
@@ -109,7 +121,8 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
     const signal = closeSignal(response);
     const client = await clientFor(request, principal);
     const query = parseRecordsQuery(queryParams(request));
-    sendJson(response, 200, await readRecords(client, query, signal));
+    const open = batchOpener(inspector, clock, principal.name);
+    sendJson(response, 200, await readRecords(client, query, signal, open));
   });
   apiRoute('/api/groups', async (request, response, principal) => {
     if (queryParams(request).has('filter')) return findGroups(request, response, principal);
@@ -123,6 +136,7 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
 /** Turns operations into handlers that share one limit on requests in flight. */
 function operationHandlers(
   clock: Clock,
+  inspector: BatchInspector,
   clientFor: (request: IncomingMessage, principal: Principal) => Promise<Client>,
 ): (operation: Operation) => ApiHandler {
   let inFlight = 0;
@@ -140,10 +154,16 @@ function operationHandlers(
     try {
       const isAction = request.method === 'POST';
       const fields = new RequestFields(isAction ? await readForm(request) : queryParams(request));
-      const result = await operation(await clientFor(request, principal), fields, {
-        timeoutMs: operationTimeoutMs,
-        signal: cancel.signal,
-      });
+      const open = batchOpener(inspector, clock, principal.name);
+      const result = await operation(
+        await clientFor(request, principal),
+        fields,
+        {
+          timeoutMs: operationTimeoutMs,
+          signal: cancel.signal,
+        },
+        open,
+      );
       if (Buffer.isBuffer(result)) sendDownload(response, result);
       else sendJson(response, 200, result ?? {});
     } catch (caught) {

@@ -27,11 +27,13 @@ import { type RetainCriteria, shouldRetainRecord } from '../core/compaction-poli
 import type { OffsetMap } from '../core/offset-map.ts';
 import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
+import { type BatchCodec, digestKey, isLongKey } from './batch-codec.ts';
 import { RawRecords, readDeleteHorizon, rewriteBatch, stripRecords } from './batch-rewrite.ts';
 import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
 /** The state shared by all filters of one pass. */
 export interface CompactionPass {
+  readonly codec: BatchCodec;
   readonly map: OffsetMap;
   /** The map covers the dirty records below this offset. */
   readonly mapEnd: number;
@@ -107,8 +109,8 @@ export class BatchFilter {
     const batch = isTransactional(input.header) ? this.#resolve(input) : input;
     const { header, chunk } = batch;
     if (header.recordCount === 0) return this.#takeEmpty(batch, batchBytes(batch));
-    const span = validateRecords(chunk, header);
-    if ('kind' in span) {
+    const span = yield* this.#pass.codec.open(chunk, header);
+    if (span === undefined) {
       this.#pass.stuckAt = header.lastOffset;
       this.#emitBatch(batchBytes(batch), header);
       return;
@@ -165,11 +167,16 @@ export class BatchFilter {
     const needsHorizon = selection.hasTombstones && horizonMs === undefined && maySetHorizon;
     const rewrite = (horizon: number | undefined): Pausable<Buffer | undefined> => {
       const records = new RawRecords(span, header.recordCount);
-      return rewriteBatch(chunk, header, {
-        records,
-        retained: selection.retained,
-        horizonMs: horizon,
-      });
+      return rewriteBatch(
+        chunk,
+        header,
+        {
+          records,
+          retained: selection.retained,
+          horizonMs: horizon,
+        },
+        this.#pass.codec,
+      );
     };
     const withHorizon = needsHorizon ? yield* rewrite(this.#newHorizon()) : undefined;
     const horizon = withHorizon === undefined ? horizonMs : this.#newHorizon();
@@ -239,7 +246,8 @@ export function earlierHorizon(a: number, b: number): number {
 }
 
 interface RecordSelection {
-  readonly retained: readonly boolean[];
+  /** For each record, 1 if it is kept. */
+  readonly retained: Uint8Array;
   readonly count: number;
   /** Whether any retained record is a tombstone. */
   readonly hasTombstones: boolean;
@@ -251,20 +259,20 @@ function* selectRecords(
   map: OffsetMap,
   criteria: RetainCriteria,
 ): Pausable<RecordSelection> {
-  const retained: boolean[] = [];
+  const retained = new Uint8Array(header.recordCount);
   let count = 0;
   let hasTombstones = false;
-  while (records.next()) {
-    if (mayPauseAt(retained.length)) yield;
+  for (let index = 0; records.next(); index++) {
+    if (mayPauseAt(index)) yield;
     const key = records.key();
-    const newest = key === undefined ? undefined : map.get(key);
+    const newest = key && map.get(isLongKey(key) ? yield* digestKey(key) : key);
     const offset = header.baseOffset + records.offsetDelta;
     const isKept = shouldRetainRecord(
       { offset, newest, isTombstone: records.isTombstone },
       criteria,
     );
-    retained.push(isKept);
     if (!isKept) continue;
+    retained[index] = 1;
     count++;
     hasTombstones ||= records.isTombstone;
   }

@@ -22,6 +22,7 @@ import { writeInt64 } from '../../../proto/records/int64.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/records/varint.ts';
 import type { ByteRange } from '../core/sip-hash.ts';
+import { type BatchCodec } from './batch-codec.ts';
 import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
 /** The time at which the batch's tombstones may be dropped, if it has been set. */
@@ -42,8 +43,8 @@ export function stripRecords(chunk: Buffer, header: BatchHeader): Buffer {
 export interface RecordsToKeep {
   /** Positioned before the first record. */
   readonly records: RawRecords;
-  /** Whether to keep each record. */
-  readonly retained: readonly boolean[];
+  /** For each record, 1 if it is kept. */
+  readonly retained: Uint8Array;
   /** The delete horizon to set, if any. */
   readonly horizonMs: number | undefined;
 }
@@ -53,11 +54,11 @@ export function* rewriteBatch(
   chunk: Buffer,
   header: BatchHeader,
   keep: RecordsToKeep,
+  codec: BatchCodec,
 ): Pausable<Buffer | undefined> {
   const kept = yield* copyRetainedRecords(header, keep);
   if (kept === undefined) return undefined;
-  const codec = header.compression === 0 ? undefined : findCodec(header.compression);
-  const compressed = codec?.compress(kept.bytes);
+  const compressed = yield* codec.compress({ bytes: kept.bytes, compression: header.compression });
   // The remaining records may compress so well that readers would reject them as a decompression
   // bomb.
   const useCompressed =
@@ -98,7 +99,7 @@ function* copyRetainedRecords(
       joined.push(Buffer.concat(slices.splice(0)));
       yield;
     }
-    if (retained[index] !== true) continue;
+    if (retained[index] !== 1) continue;
     count++;
     if (horizonMs === undefined) {
       slices.push(records.bytes.subarray(records.start, records.end));

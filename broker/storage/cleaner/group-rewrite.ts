@@ -48,7 +48,6 @@ export async function rewriteGroup(context: LogContext, group: SegmentGroup): Pr
     handles: context.handles,
     clock: context.clock,
     throttle: group.throttle,
-    loadCodecs: true,
   };
   if (group.segments.length === 1) {
     const dryRun = new BatchFilter(group.pass, () => undefined);

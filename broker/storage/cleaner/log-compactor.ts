@@ -30,6 +30,7 @@ import { newestRecordTime } from '../segment/segment-lookup.ts';
 import { unreadableReason } from '../segment/segment-scan.ts';
 import type { SegmentSet } from '../segment/segment-set.ts';
 import { failedBeforeSwap, swapIn } from '../segment/segment-swap.ts';
+import { BatchCodec } from './batch-codec.ts';
 import { type CompactionPass, earlierHorizon } from './batch-filter.ts';
 import { CompactionDeadlines } from './compaction-deadlines.ts';
 import { type GroupResult, rewriteGroup } from './group-rewrite.ts';
@@ -214,15 +215,17 @@ class Compaction {
     const before = this.#progress.get(log);
     const from = Math.max(before.cleanedTo, sealed[0]?.baseOffset ?? 0);
     const map = createOffsetMap({ maxBytes: maxMapBytes, maxKeys: plan.end - from });
-    const options = { handles, clock, throttle, loadCodecs: true };
+    const options = { handles, clock, throttle };
+    const codec = new BatchCodec(this.#context.inspector, log.folder);
     const aborted = log.transactions.abortedBetween(0, plan.end);
-    const built = await buildOffsetMap(map, { segments: sealed, from, aborted }, options);
+    const built = await buildOffsetMap(map, { segments: sealed, from, aborted, codec }, options);
     if (built.kind === 'stopped') return 'stopped';
     if (built.kind === 'damaged') return this.#reportDamage(built.path, built.reason);
 
     const { compaction } = log.config;
     if (compaction === undefined) return 'changed';
     const pass: CompactionPass = {
+      codec,
       map,
       mapEnd: Math.max(built.mapEnd, from),
       nowMs: this.#context.expiryTime(),

@@ -96,7 +96,7 @@ export class LogScrubber {
     const { handles, clock } = this.#context;
     const { path, endOffset } = file;
     let epochMismatch: Corruption | undefined;
-    const options = { handles, clock, throttle, loadCodecs: false };
+    const options = { handles, clock, throttle };
     const end = await scanThrottled(file, options, ({ header, position }) => {
       const isRetained = header.lastOffset >= log.logStartOffset;
       const reason = isRetained ? checkEpoch(header, log.epochs) : undefined;

@@ -6,6 +6,7 @@ import { validateRecords } from '../../../proto/records/open-batch.ts';
 import { OffsetMap, type OffsetMapSize } from '../core/offset-map.ts';
 import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';
+import { type BatchCodec, digestKey, isLongKey } from './batch-codec.ts';
 import { RawRecords } from './batch-rewrite.ts';
 import {
   mayPauseAt,
@@ -19,6 +20,7 @@ export interface DirtySection {
   /** Oldest first. */
   readonly segments: readonly (ScannedSegment & { readonly endOffset: number })[];
   readonly from: number;
+  readonly codec: BatchCodec;
   /** Aborted records are left out of the map, or they would supersede committed ones. */
   readonly aborted: AbortedRanges;
 }
@@ -44,7 +46,7 @@ export async function buildOffsetMap(
     > {
       if (batch.header.lastOffset < dirty.from) return 'continue';
       if (dirty.aborted.find(batch.header) === undefined)
-        fullAt = yield* putKeys(map, batch, dirty.from);
+        fullAt = yield* putKeys(map, batch, dirty);
       mapEnd = fullAt ?? batch.header.lastOffset + 1;
       return fullAt === undefined ? 'continue' : 'stop';
     });
@@ -65,17 +67,18 @@ export async function buildOffsetMap(
 function* putKeys(
   map: OffsetMap,
   { header, chunk }: ScannedBatch,
-  from: number,
+  { from, codec }: DirtySection,
 ): Pausable<number | undefined> {
   if (header.recordCount === 0 || isControl(header)) return undefined;
-  const span = validateRecords(chunk, header);
-  if ('kind' in span) return undefined;
+  const span = yield* codec.open(chunk, header);
+  if (span === undefined) return undefined;
   const records = new RawRecords(span, header.recordCount);
   for (let index = 0; records.next(); index++) {
     if (mayPauseAt(index)) yield;
     const offset = header.baseOffset + records.offsetDelta;
     const key = offset < from ? undefined : records.key();
-    if (key !== undefined && !map.put(key, offset)) return offset;
+    if (key === undefined) continue;
+    if (!map.put(isLongKey(key) ? yield* digestKey(key) : key, offset)) return offset;
   }
   return undefined;
 }

@@ -5,6 +5,7 @@
 
 import { isCompressionLoaded, loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { type CompressionId, compressionNames } from '../../../proto/records/compression-id.ts';
+import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
@@ -23,8 +24,13 @@ const sliceLimits = { maxMs: 5 };
 /** The batches of a step are verified without a pause. */
 const maxBatchesPerStep = 4_096;
 
-/** Work that yields wherever it may be suspended. The scan decides whether to suspend it. */
-export type Pausable<Result> = Generator<undefined, Result, undefined>;
+/** Work that yields wherever the scan may suspend it. If it yields a promise, the scan waits for that. */
+export type Pausable<Result> = Generator<Promise<unknown> | undefined, Result, unknown>;
+
+/** The `await` of pausable work. A rejection fails the scan. */
+export function* pauseFor<Result>(pending: Promise<Result>): Pausable<Result> {
+  return (yield pending) as Result;
+}
 
 /** True once every 1,024 records, which take under a millisecond to process. */
 export function mayPauseAt(recordIndex: number): boolean {
@@ -42,8 +48,6 @@ export interface ThrottledScanOptions {
   readonly clock: Clock;
   /** Limits the bytes read per second. Closing it stops the scan. */
   readonly throttle: TokenBucket;
-  /** Whether to load each batch's compression codec, if installed, before visiting the batch. */
-  readonly loadCodecs: boolean;
   /** Called between steps, when nothing references the previous step's bytes. */
   afterStep?(): Promise<void>;
 }
@@ -61,7 +65,6 @@ export async function scanThrottled(
   visit: (batch: ScannedBatch) => Visit,
 ): Promise<ScanResult> {
   const { throttle } = options;
-  const triedCodecs = new Set<CompressionId>();
   const lease = await options.handles.lease(segment.path, 'write');
   let range: ScanRange = {
     from: 0,
@@ -78,7 +81,6 @@ export async function scanThrottled(
       const end = await scanSegment(lease.handle, range, (batch) =>
         batches.push(batch) < maxBatchesPerStep ? 'continue' : 'stop',
       );
-      if (options.loadCodecs) await loadCodecs(batches, triedCodecs);
       const decision = await runInSlices(visitAll(batches, visit), options);
       await options.afterStep?.();
       await throttle.take(end.position - range.from);
@@ -89,18 +91,6 @@ export async function scanThrottled(
     }
   } finally {
     lease.release();
-  }
-}
-
-/** Loads the codecs of the batches. If one is not installed, its batches are visited regardless. */
-async function loadCodecs(
-  batches: readonly ScannedBatch[],
-  tried: Set<CompressionId>,
-): Promise<void> {
-  for (const { header } of batches) {
-    if (isCompressionLoaded(header.compression) || tried.has(header.compression)) continue;
-    tried.add(header.compression);
-    await loadCompression(compressionNames[header.compression]).catch(() => undefined);
   }
 }
 
@@ -122,12 +112,15 @@ async function runInSlices(
   { clock, throttle }: ThrottledScanOptions,
 ): Promise<Decision> {
   const slice = new TimeSlice(clock, sliceLimits);
-  for (;;) {
-    const next = work.next();
+  beginActivity('log-cleaner');
+  for (let awaited: unknown; ; ) {
+    const next = work.next(awaited);
     if (next.done === true) return next.value;
+    awaited = next.value && (await next.value);
     if (!slice.isExhausted) continue;
     if (!throttle.isClosed) await sleep(clock, 0);
     if (throttle.isClosed) return 'stop';
+    beginActivity('log-cleaner');
     slice.reset();
   }
 }

@@ -1,20 +1,28 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it, vi } from 'vitest';
-import { createRecordPageReader, parseRecordsQuery } from '../../../broker/console/record-pages.ts';
+import {
+  batchOpener,
+  createRecordPageReader,
+  parseRecordsQuery,
+} from '../../../broker/console/record-pages.ts';
+import { BatchInspector } from '../../../broker/storage/compression/batch-inspector.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../../client/index.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
 import { compressionId } from '../../../proto/records/compression-id.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { sizeOfVarint, writeVarint } from '../../../proto/records/varint.ts';
+import { type Clock } from '../../../proto/runtime/clock.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { FakeCluster } from '../../client/support/fake-cluster.ts';
 import { liveHeapBytes } from '../../support/live-heap.ts';
 import { batch } from '../storage/batches.ts';
 
+const opener = (clock: Clock) => batchOpener(new BatchInspector(clock), clock, 'anna');
+
 function page(client: Client, query: string, clock = nodeClock, request = new AbortController()) {
   const parsed = parseRecordsQuery(new URLSearchParams(`topic=orders&${query}`));
-  return createRecordPageReader(clock)(client, parsed, request.signal);
+  return createRecordPageReader(clock)(client, parsed, request.signal, opener(clock));
 }
 
 describe('console record pages', () => {
@@ -110,7 +118,7 @@ describe('console record pages', () => {
     const read = createRecordPageReader(cluster.clientClock);
     const readPartition = (partition: number) => {
       const parsed = parseRecordsQuery(new URLSearchParams(`topic=orders&partition=${partition}`));
-      return read(client, parsed, new AbortController().signal);
+      return read(client, parsed, new AbortController().signal, opener(cluster.clientClock));
     };
     const waiting = Promise.all(Array.from({ length: 20 }, () => readPartition(0)));
     await cluster.run(readPartition(1));
@@ -149,6 +157,7 @@ describe('console record page memory', () => {
       client,
       parsed,
       new AbortController().signal,
+      opener(cluster.clientClock),
     );
     const { records } = await cluster.run(pending);
     // Include garbage, because peak usage is what matters.

@@ -265,7 +265,7 @@ describe('LogMaintenance', () => {
     const logged = lines
       .filter(({ fields }) => fields?.['partition'] === 0)
       .map(({ event }) => event);
-    expect(new Set(logged)).toEqual(new Set(['compaction-blocked']));
+    expect(logged).toEqual(['compaction-blocked']);
     for (const { fields } of lines) expect(fields).toMatchObject({ topic: 'orders' });
     expect(maintenance.compaction.backlog()).toMatchObject([{ isBlocked: true }]);
   });

@@ -1,6 +1,13 @@
 import { setImmediate as tick } from 'node:timers/promises';
 import { describe, expect, it, test } from 'vitest';
-import { FairQueue, forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
+import {
+  FairQueue,
+  FairSemaphore,
+  forEachConcurrent,
+  Semaphore,
+} from '../../../proto/runtime/concurrency.ts';
+import { sleep } from '../../../proto/runtime/sleep.ts';
+import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { SlowWork } from '../rpc/grpc/slow-work.ts';
 import { stall } from './stall.ts';
 
@@ -93,5 +100,31 @@ describe('forEachConcurrent', () => {
     });
     await expect(result).rejects.toThrow('EIO');
     expect(finished).toEqual([2]);
+  });
+});
+
+describe('FairSemaphore', () => {
+  /** Queues 100 tasks of each principal's duration, and counts those that end within a second. */
+  async function finishedTasks(durationsMs: readonly number[]): Promise<number[]> {
+    const time = new VirtualTime();
+    const semaphore = new FairSemaphore(time.clock, 1);
+    const principals = durationsMs.map((ms) => ({ ms, finished: 0 }));
+    for (const [name, principal] of principals.entries())
+      for (let count = 0; count < 100; count++)
+        void semaphore
+          .run(String(name), () => sleep(time.clock, principal.ms))
+          .then(() => principal.finished++);
+    await time.advance(1_001);
+    return principals.map(({ finished }) => finished);
+  }
+
+  it('leaves a permit to others while one principal runs a long task', async () => {
+    expect(await finishedTasks([5_000, 10])).toEqual([0, 100]);
+  });
+
+  it('shares time, not turns', async () => {
+    const [slow, , quick] = await finishedTasks([100, 100, 10]);
+    expect(slow).toBeGreaterThanOrEqual(6);
+    expect(quick).toBeGreaterThanOrEqual(60);
   });
 });

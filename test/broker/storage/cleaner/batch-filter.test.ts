@@ -1,13 +1,17 @@
 import { describe, expect, it } from 'vitest';
+import { BatchCodec } from '../../../../broker/storage/cleaner/batch-codec.ts';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
 import { createOffsetMap } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
+import { BatchInspector } from '../../../../broker/storage/compression/batch-inspector.ts';
 import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
 import { readBatchHeader } from '../../../../proto/records/batch-header.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
 const nowMs = Date.UTC(2026, 0, 1);
+const codec = new BatchCodec(new BatchInspector(nodeClock), 'log');
 const maxSafe = Number.MAX_SAFE_INTEGER;
 
 /** Filters one batch with an empty offset map. */
@@ -16,6 +20,7 @@ function filterBatch(chunk: Buffer, deleteRetentionMs: number) {
   if (header.kind !== 'batch') throw new Error('no batch');
   const times = { nowMs, dropTombstonesBelow: 0, deleteRetentionMs };
   const keys = {
+    codec,
     map: createOffsetMap({ maxBytes: 1e3, maxKeys: 0 }),
     mapEnd: header.lastOffset + 1,
   };

@@ -1,10 +1,12 @@
 import { describe, expect, it } from 'vitest';
+import { BatchCodec } from '../../../../broker/storage/cleaner/batch-codec.ts';
 import { BatchFilter } from '../../../../broker/storage/cleaner/batch-filter.ts';
 import {
   buildOffsetMap,
   createOffsetMap,
 } from '../../../../broker/storage/cleaner/offset-map-builder.ts';
 import { scanThrottled } from '../../../../broker/storage/cleaner/throttled-scan.ts';
+import { BatchInspector } from '../../../../broker/storage/compression/batch-inspector.ts';
 import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
@@ -13,6 +15,8 @@ import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
+
+const codec = new BatchCodec(new BatchInspector(nodeClock), 'log');
 
 /** 3,000 keys, then tombstones for the first 500, so the batch is rewritten with a horizon. */
 const records = Array.from({ length: 3_500 }, (_, at) => ({
@@ -38,11 +42,11 @@ async function buildMapSlowly(onPause: (throttle: TokenBucket) => void) {
   };
   const throttle = new TokenBucket(clock, 1e9);
   const segment = { path: '/0.log', bytes: batch.length, baseOffset: 0, endOffset: 3_500 };
-  const options = { handles, clock, throttle, loadCodecs: true };
+  const options = { handles, clock, throttle };
   const map = createOffsetMap({ maxBytes: 1e6, maxKeys: 3_000 });
   const built = await buildOffsetMap(
     map,
-    { segments: [segment], from: 0, aborted: noAborts },
+    { segments: [segment], from: 0, aborted: noAborts, codec },
     options,
   );
   return { segment, options, map, built };
@@ -67,7 +71,7 @@ describe('throttled segment scan', () => {
         return nodeClock.after(ms, callback);
       },
     };
-    const options = { handles, clock, throttle: new TokenBucket(clock, 1e9), loadCodecs: true };
+    const options = { handles, clock, throttle: new TokenBucket(clock, 1e9) };
     const end = await scanThrottled(segment, options, ({ header }) => {
       nowMs += 3;
       visited.push(header.baseOffset);
@@ -84,6 +88,7 @@ describe('throttled segment scan', () => {
     const times = { nowMs: 5, dropTombstonesBelow: 0, deleteRetentionMs: 1_000 };
     const pass = {
       ...times,
+      codec,
       map,
       mapEnd: 3_500,
       remembered: new Set<number>(),

@@ -1,8 +1,8 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { BatchInspector } from '../../../../broker/api/inspect/batch-inspector.ts';
-import type { InspectionJob } from '../../../../broker/api/inspect/inspection.ts';
-import { InspectionThread } from '../../../../broker/api/inspect/node/inspection-thread.ts';
+import { BatchInspector } from '../../../../broker/storage/compression/batch-inspector.ts';
+import type { InspectionJob } from '../../../../broker/storage/compression/inspection.ts';
+import { InspectionThreads } from '../../../../broker/storage/compression/node/inspection-threads.ts';
 import { unsequenced } from '../../../../proto/records/batch-builder.ts';
 import { type BatchHeader, readBatchHeader } from '../../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../../proto/records/batch-layout.ts';
@@ -19,7 +19,8 @@ function jobOf(valueBytes: number, codec = gzipCodec): InspectionJob {
 }
 
 describe('BatchInspector', () => {
-  const inspector = new BatchInspector(nodeClock, new InspectionThread());
+  const threads = new InspectionThreads();
+  const inspector = new BatchInspector(nodeClock, threads);
 
   it('opens small batches at once, up to an allowance per tick', async () => {
     const job = jobOf(100_000);
@@ -35,7 +36,7 @@ describe('BatchInspector', () => {
       await loadCompression(name);
       const job = jobOf(1e6, findCodec(compressionId(name)));
       expect(inspector.tryInline(job)).toBeUndefined();
-      const result = await inspector.inspect(job);
+      const result = await inspector.inspect(job, 'anna');
       expect(
         result.kind === 'valid' &&
           result.records.equals(batchOfSize(1e6).subarray(batchHeaderBytes)),
@@ -46,8 +47,37 @@ describe('BatchInspector', () => {
   it('rejects a decompression bomb', async () => {
     const member = gzipSync(Buffer.alloc(2 ** 20));
     const compress = () => Buffer.concat(Array.from({ length: 100 }, () => member));
-    expect(await inspector.inspect(jobOf(1e6, { ...gzipCodec, compress }))).toMatchObject({
+    expect(await inspector.inspect(jobOf(1e6, { ...gzipCodec, compress }), 'anna')).toMatchObject({
       code: 'RECORD_TOO_LARGE',
     });
+  });
+
+  it("does not queue a principal's batch behind the backlog of others", async () => {
+    const own = new BatchInspector(nodeClock);
+    const job = jobOf(600_000);
+    const finished: string[] = [];
+    const principals = [...Array<string>(8).fill('shop'), ...Array<string>(8).fill('ads'), 'hr'];
+    await Promise.all(
+      principals.map((name) => own.inspectInWorker(job, name).then(() => finished.push(name))),
+    );
+    expect(finished.indexOf('hr')).toBe(2);
+  });
+
+  it('spreads a run of uncompressed batches over ticks', async () => {
+    const bytes = batchOfSize(1e6);
+    const job = { bytes, header: readBatchHeader(bytes, 0) as BatchHeader };
+    let opened = 0;
+    const inFirstTick = yieldToEventLoop(nodeClock).then(() => opened);
+    for (; opened < 20; opened++) await inspector.inspect(job, 'anna');
+    expect(await inFirstTick).toBeLessThanOrEqual(5);
+  });
+
+  it('compresses large records on a thread, also after a job was cancelled', async () => {
+    const job = { bytes: Buffer.alloc(1e6, 'ab'), compression: gzipCodec.id };
+    expect(inspector.tryCompressInline(job)).toBeUndefined();
+    const cancelled = threads.compress(job);
+    threads.cancelAll();
+    await expect(cancelled).rejects.toThrow('aborted');
+    expect(await inspector.compressInWorker(job, 'anna')).toEqual(gzipSync(job.bytes));
   });
 });

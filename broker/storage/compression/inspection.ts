@@ -1,4 +1,4 @@
-/** The work of opening a batch, as plain data in and out, so that any thread can do it. */
+/** The work of opening a batch or compressing records, as plain data in and out, so that any thread can do it. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
@@ -8,8 +8,8 @@ import {
   batchError,
 } from '../../../proto/records/batch-error.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
-import { loadCompression } from '../../../proto/records/compression/codecs.ts';
-import { compressionNames } from '../../../proto/records/compression-id.ts';
+import { findCodec, loadCompression } from '../../../proto/records/compression/codecs.ts';
+import { type CompressionId, compressionNames } from '../../../proto/records/compression-id.ts';
 import { type RecordSummary, validateRecords } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 
@@ -21,6 +21,11 @@ export interface InspectionJob {
   readonly find?: TimedOffset;
   /** Asks for the uncompressed records. */
   readonly keepsRecords?: boolean;
+}
+
+export interface CompressionJob {
+  readonly bytes: Buffer;
+  readonly compression: CompressionId;
 }
 
 export interface TimedOffset {
@@ -62,8 +67,15 @@ export function inspectBatch(job: InspectionJob, maxBytes?: number): Inspection 
   };
 }
 
+/** Returns undefined if the codec is `none` or is not loaded. */
+export function compressRecords({ bytes, compression }: CompressionJob): Buffer | undefined {
+  return findCodec(compression)?.compress(bytes);
+}
+
 /** Loads the batch's codec, or explains which package is missing. */
-export async function loadCodecOf({ compression }: BatchHeader): Promise<BatchError | undefined> {
+export async function loadCodecOf({
+  compression,
+}: Pick<BatchHeader, 'compression'>): Promise<BatchError | undefined> {
   try {
     await loadCompression(compressionNames[compression]);
     return undefined;
