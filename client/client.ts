@@ -4,6 +4,7 @@ import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId, TopicPartition } from '../proto/model/ids.ts';
+import type { Duration } from '../proto/model/units.ts';
 import { abortError } from '../proto/runtime/abort.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';
@@ -12,6 +13,7 @@ import { GroupAdmin } from './admin/group-admin.ts';
 import { TransactionAdmin } from './admin/transaction-admin.ts';
 import type { ClientContext } from './client-context.ts';
 import { ClientLog, type ClientLogger } from './client-log.ts';
+import { type Closeable, type CloseOptions, CloseStages } from './closing.ts';
 import { connectError } from './connect-errors.ts';
 import { type ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
 import {
@@ -38,7 +40,7 @@ import type { ReaderOptions } from './reader/reader-options.ts';
 import { Session } from './session.ts';
 import { type ClientStats, createCounters } from './stats.ts';
 import type { RecordOf, Topic } from './typed/topic.ts';
-import { formatValue, isHostPort } from './validation.ts';
+import { formatValue, type InMs, isHostPort, withDurations } from './validation.ts';
 
 /** Options for connecting to a cluster. */
 export interface ClientOptions extends CredentialOptions {
@@ -50,10 +52,10 @@ export interface ClientOptions extends CredentialOptions {
    */
   readonly clientId?: string;
   /**
-   * How long to keep trying the bootstrap brokers, in milliseconds.
+   * How long to keep trying the bootstrap brokers.
    * @defaultValue 10000
    */
-  readonly connectTimeoutMs?: number;
+  readonly connectTimeoutMs?: Duration;
   /**
    * A pino-compatible logger for warnings, rebalances and retries, or false to log nothing.
    * @defaultValue warnings go to `process.emitWarning`
@@ -90,7 +92,8 @@ export class Client implements AsyncDisposable {
   readonly #context: ClientContext;
   readonly #credentials: ClientCredentials;
   /** Open producers, consumers and readers, which are closed with the client. */
-  readonly #resources = new Set<{ close(): Promise<void> }>();
+  readonly #resources = new Set<Closeable>();
+  readonly #closeStages: CloseStages;
   #closing: Promise<void> | undefined;
   #isClosed = false;
 
@@ -99,6 +102,7 @@ export class Client implements AsyncDisposable {
     const { logger, clientId } = options;
     const log = new ClientLog(runtime, logger);
     this.#credentials = credentials;
+    this.#closeStages = new CloseStages(runtime.clock);
     const channels = new ConnectionPool(
       credentials.attachTo(this.#monitorReachability(runtime, log)),
       clientId === undefined ? {} : { 'highwater-client': clientId },
@@ -130,7 +134,7 @@ export class Client implements AsyncDisposable {
    * Resolves once the first metadata has arrived.
    * @internal
    */
-  async connected(options: ClientOptions): Promise<void> {
+  async connected(options: InMs<ClientOptions>): Promise<void> {
     const { runtime, metadata } = this.#context;
     const { signal, connectTimeoutMs = defaultConnectTimeoutMs } = options;
     const deadlineMs = runtime.clock.now() + connectTimeoutMs;
@@ -195,13 +199,16 @@ export class Client implements AsyncDisposable {
   producer(options: ProducerOptions = {}): Producer {
     this.#checkOpen();
     const { tracing } = this.#context.runtime;
-    return this.#track((onClosed) => new Producer(this.#context, options, onClosed, tracing));
+    return this.#track(
+      (onClosed) => new Producer(this.#context, options, onClosed, tracing),
+      options,
+    );
   }
 
   /** Creates a consumer, which starts joining its group immediately. */
   consumer<T extends string | Topic = string>(options: ConsumerOptions<T>): Consumer<RecordOf<T>> {
     this.#checkOpen();
-    return this.#track((onClosed) => new Consumer(this.#context, options, onClosed));
+    return this.#track((onClosed) => new Consumer(this.#context, options, onClosed), options);
   }
 
   /**
@@ -216,7 +223,10 @@ export class Client implements AsyncDisposable {
     options: QueueWorkerOptions<T> = {},
   ): QueueWorker<RecordOf<T>> {
     this.#checkOpen();
-    return this.#track((onClosed) => new QueueWorker(this.#context, name, options, onClosed));
+    return this.#track(
+      (onClosed) => new QueueWorker(this.#context, name, options, onClosed),
+      options,
+    );
   }
 
   /** Creates a reader, which reads a topic without a consumer group. */
@@ -264,10 +274,15 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client's consumers, queue workers, producers, readers and connections, within their
-   * close timeouts.
+   * Closes the client's consumers, queue workers, producers, readers, locks and connections. It
+   * resolves within `timeoutMs`, even during an outage. Running handlers get four fifths of that time,
+   * and pending sends most of the rest.
+   *
+   * The default of 25 seconds grows to fit any longer `closeTimeoutMs` that you have set.
    */
-  close(): Promise<void> {
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#context.runtime.checkTimers?.();
+    this.#closeStages.limit(options);
     this.#closing ??= this.#close();
     return this.#closing;
   }
@@ -282,11 +297,19 @@ export class Client implements AsyncDisposable {
     const consumers = [...this.#resources].filter(
       (resource) => resource instanceof Consumer || resource instanceof QueueWorker,
     );
-    await Promise.all(consumers.map((resource) => resource.close()));
+    const stages = this.#closeStages;
+    await stages.run('handlers', consumers);
+    await stages.run('leaving', consumers);
     this.#isClosed = true;
-    await Promise.all(Array.from(this.#resources, (resource) => resource.close()));
+    for (const consumer of consumers) this.#resources.delete(consumer);
+    await stages.run('sends', [...this.#resources]);
     // Locks go last, because they may guard the writes that were just flushed.
-    await this.#lockManager.close();
+    await stages.run('locks', [this.#lockManager]);
+    if (stages.isLate)
+      this.#context.log.warn(
+        'HIGHWATER_CLOSE_TIMED_OUT',
+        'The client closed before its work had finished. Unfinished records and jobs will be delivered again, and unacknowledged sends have failed. To wait longer, raise timeoutMs in close().',
+      );
     this.#credentials.close();
     this.#context.metadata.close();
     await this.#context.channels.close();
@@ -308,15 +331,18 @@ export class Client implements AsyncDisposable {
     return observeConnector(connector, (address, purpose) => monitor.observeCall(address, purpose));
   }
 
-  #track<Resource extends { close(): Promise<void> }>(
+  #track<Resource extends Closeable>(
     open: (onClosed: () => void) => Resource,
+    options: { readonly closeTimeoutMs?: Duration } = {},
   ): Resource {
     const resource: Resource = open(() => this.#resources.delete(resource));
     this.#resources.add(resource);
+    this.#closeStages.allow(options.closeTimeoutMs);
     return resource;
   }
 
   #checkOpen(): void {
+    this.#context.runtime.checkTimers?.();
     if (this.#isClosed) throw new HighwaterError('CLOSED', 'the client is closed');
   }
 }
@@ -330,7 +356,7 @@ export async function openClient(
   userOptions: ClientOptions,
   { needsMetadata = true } = {},
 ): Promise<Client> {
-  const options = normalizeBrokers(userOptions);
+  const options = withDurations(normalizeBrokers(userOptions));
   const problem = findInvalidOption(options);
   if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
   if (options.signal?.aborted === true) throw abortError(options.signal);

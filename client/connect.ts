@@ -1,4 +1,5 @@
 /** The entry point for applications: opens a client over gRPC, with the real clock. */
+
 import { X509Certificate } from 'node:crypto';
 import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
 import {
@@ -7,6 +8,7 @@ import {
   GrpcConnector,
   isSameTls,
 } from '../proto/rpc/grpc/connector.ts';
+import { rejectFakeTimers } from '../proto/runtime/node/fake-timers.ts';
 import { nodeClock } from '../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../proto/runtime/node/node-random.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
@@ -28,10 +30,10 @@ export interface ConnectOptions extends ClientOptions {
   /**
    * TLS settings: the certificate authority and, for mutual TLS, the client's certificate and key.
    * A function is called before each new connection, so certificates can be renewed without
-   * restarting the client.
+   * restarting the client. `true` trusts the authorities that Node trusts.
    * @defaultValue plaintext
    */
-  readonly tls?: ClientTls | (() => ClientTls);
+  readonly tls?: boolean | ClientTls | (() => ClientTls);
   /**
    * Whether to create spans and add trace headers, if an OpenTelemetry SDK has been started.
    * @defaultValue true
@@ -74,10 +76,12 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 
 /** Validates the options, and creates the real clock and network of a client. */
 export async function createClientRuntime(options: ConnectOptions): Promise<ClientRuntime> {
-  const { tls: tlsOption } = validateOptions(options, 'connect');
+  rejectFakeTimers();
+  const { tls: tlsOption = false } = validateOptions(options, 'connect');
   rejectUnknownOptions(options, optionNames, 'connect');
   const log = new ClientLog({ clock: nodeClock, warn }, options.logger);
-  const tls = tlsOption === undefined ? undefined : reloadingTls(tlsOption, log);
+  const tls =
+    tlsOption === false ? undefined : reloadingTls(tlsOption === true ? {} : tlsOption, log);
   const grpc = new GrpcConnector({ clock: nodeClock, ...(tls === undefined ? {} : { tls }) });
   // The connector also treats null as "no certificate".
   const certificate = (): string | Buffer | undefined => tls?.().cert ?? undefined;
@@ -91,6 +95,7 @@ export async function createClientRuntime(options: ConnectOptions): Promise<Clie
     isEncrypted: tls !== undefined,
     hasCertificate,
     warn,
+    checkTimers: rejectFakeTimers,
   };
   return { ...runtime, connector: isTokenPlain ? warnOnPlaintextToken(connector, log) : connector };
 }

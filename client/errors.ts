@@ -68,3 +68,31 @@ const transientCodes: ReadonlySet<string> = new Set([
 export function isTransient(error: HighwaterError): boolean {
   return error.retriable || transientCodes.has(error.code);
 }
+
+/** One failure can reject a million sends, and a stack trace for each would stall the process. */
+const maxCopies = 20;
+const copyCounts = new WeakMap<HighwaterError, number>();
+
+/**
+ * Rethrows an error with the functions that await it added to its stack. A broker's error is created
+ * in a network callback, where they are unknown. V8 finds them by following the promise chain, so a
+ * call that succeeds pays nothing. The error is copied, because several callers may share it.
+ */
+export function rethrowAtCaller(caught: unknown): never {
+  if (!(caught instanceof HighwaterError) || caught.constructor !== HighwaterError) throw caught;
+  const copies = copyCounts.get(caught) ?? 0;
+  if (copies >= maxCopies) throw caught;
+  copyCounts.set(caught, copies + 1);
+  const copy = new HighwaterError(caught.code, caught.message, caught);
+  const { stackTraceLimit } = Error;
+  // The client's own frames would use up most of the default limit.
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit * 3);
+  Error.captureStackTrace(copy, rethrowAtCaller);
+  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  const lines = String(caught.stack).split('\n');
+  const added = String(copy.stack)
+    .split('\n')
+    .filter((line) => !lines.includes(line));
+  copy.stack = [...lines, ...added].join('\n');
+  throw copy;
+}

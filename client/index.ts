@@ -24,6 +24,7 @@ export type {
 } from '../proto/model/topic-config.ts';
 export type { InheritableSettingName } from '../proto/model/topic-defaults.ts';
 export type { TopicSettingName, TopicSettingValue } from '../proto/model/topic-settings.ts';
+export type { ByteSize, Duration } from '../proto/model/units.ts';
 export type { UserInfo } from '../proto/model/users.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
 export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
@@ -94,6 +95,7 @@ export type {
 } from './admin/transaction-admin.ts';
 export type { Client } from './client.ts';
 export type { ClientLogger } from './client-log.ts';
+export type { CloseOptions } from './closing.ts';
 export { type ConnectOptions, connect } from './connect.ts';
 export type { CredentialOptions } from './connection/credentials.ts';
 export type { Consumer } from './consumer/consumer.ts';
@@ -101,12 +103,12 @@ export type {
   ConsumerEvent,
   ConsumerOptions,
 } from './consumer/consumer-options.ts';
+export type { RecordHandler } from './consumer/handler-runner.ts';
 export type {
   DeadLetterOptions,
-  RecordHandler,
   RetryOptions,
   RunOptions,
-} from './consumer/handler-runner.ts';
+} from './consumer/run-options.ts';
 export type { TransformHandler, TransformOptions } from './consumer/transform.ts';
 export { NonRetriableError } from './errors.ts';
 export type { FencedPartition, Lock } from './lock/lock.ts';

@@ -9,6 +9,7 @@ import { type NodeId, nodeId, type PartitionNumber, partitionNumber } from '../p
 import { limits } from '../proto/model/limits.ts';
 import { nearestWord } from '../proto/model/nearest-word.ts';
 import { type Offset, offset } from '../proto/model/offset.ts';
+import { type Duration, parseQuantity, units } from '../proto/model/units.ts';
 
 export function invalidRequest(message: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', message);
@@ -108,4 +109,31 @@ export function validateCount(value: number, min: number, label: string): number
 export function isHostPort(address: string): boolean {
   const { host = '', port = 0 } = parseHostPort(address) ?? {};
   return /^[^\s/]+$/.test(host) && port > 0;
+}
+
+/** Converts a text such as `'7d'` to milliseconds. Anything else is left for the caller to validate. */
+export function toMs(value: Duration, label: string): number;
+export function toMs(value: Duration | undefined, label: string): number | undefined;
+export function toMs(value: Duration | undefined, label: string): number | undefined {
+  if (typeof value !== 'string') return value;
+  const ms = parseQuantity(value, 'ms');
+  if (ms !== undefined) return ms;
+  throw invalidRequest(`${label} ${formatValue(value)}: expected a number of ${units.ms.expected}`);
+}
+
+/** Options whose durations are all numbers. */
+export type InMs<Options> = {
+  [Name in keyof Options]: Name extends `${string}Ms`
+    ? Exclude<Options[Name], string>
+    : Options[Name];
+};
+
+/** Applies `toMs` to every option whose name ends in `Ms`. */
+export function withDurations<Options extends object>(options: Options): InMs<Options> {
+  const converted = Object.entries(options)
+    .filter(([name, value]) => name.endsWith('Ms') && typeof value === 'string')
+    .map(([name, value]) => [name, toMs(value as Duration, name)] as const);
+  return (
+    converted.length === 0 ? options : { ...options, ...Object.fromEntries(converted) }
+  ) as InMs<Options>;
 }

@@ -3,6 +3,7 @@
  * ports. Tests can kill, pause, isolate and slow its nodes. `highwater dev` uses it too.
  * @module highwater/testing
  */
+
 import { mkdtempSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -10,7 +11,9 @@ import { join } from 'node:path';
 import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { createNodeConfig } from '../../proto/model/node-settings.ts';
+import { rejectFakeTimers } from '../../proto/runtime/node/fake-timers.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
@@ -78,6 +81,7 @@ export class Cluster implements AsyncDisposable {
     signal?: AbortSignal,
     onFailure: OnFailure = (failure) => process.emitWarning(failure.message),
   ): Promise<Cluster> {
+    rejectFakeTimers();
     const { nodes = 1 } = validateOptions(options, 'startCluster');
     rejectUnknownOptions(options, optionNames, 'startCluster');
     if (!Number.isInteger(nodes) || nodes < 1)
@@ -142,6 +146,7 @@ export class Cluster implements AsyncDisposable {
     const isServing = (): boolean =>
       ![...this.#nodes.values()].filter(({ outages }) => outages.size === 0).some(isWaiting);
     for (;;) {
+      rejectFakeTimers();
       const [failure] = this.#failures.values();
       if (failure !== undefined) throw failure;
       if (isServing()) return;
@@ -150,19 +155,21 @@ export class Cluster implements AsyncDisposable {
           'CANCELLED',
           'the cluster was stopped before its nodes were ready',
         );
-      await new Promise((resolve) => setTimeout(resolve, 5));
+      await sleep(nodeClock, 5);
     }
   }
 
   /** Stops a node immediately, as in a crash. Its data is kept. */
   async kill(id: number): Promise<void> {
     this.#requireNode(id);
+    rejectFakeTimers();
     await this.#enqueue(id, () => this.#killNow(id));
   }
 
   /** Starts a node again with its existing data, killing it first if it is running. */
   async restart(id: number): Promise<void> {
     const node = this.#requireNode(id);
+    rejectFakeTimers();
     await this.#enqueue(id, async () => {
       await this.#killNow(id);
       await this.#start(node);
@@ -209,6 +216,7 @@ export class Cluster implements AsyncDisposable {
 
   /** Kills every node, including those still starting, and removes a temporary data directory. */
   close(): Promise<void> {
+    rejectFakeTimers();
     this.#closing ??= this.#close();
     return this.#closing;
   }

@@ -3,6 +3,7 @@
  * rotating through the others. A change keeps its request ID across attempts, so the controller
  * applies it once and replays the original response to a retry (rule 6.13).
  */
+
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import {
   asMaybeWritten,
@@ -10,23 +11,24 @@ import {
   isUnknownTopicOrPartition,
 } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { CallOptions, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { type ClientLog, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
-import { isDenial, moreInformativeError } from '../errors.ts';
+import { isDenial, moreInformativeError, rethrowAtCaller } from '../errors.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
-import { validateOptions } from '../validation.ts';
+import { validateOptions, withDurations } from '../validation.ts';
 
 /** Timeout and cancellation options for admin calls. */
 export interface RequestOptions {
   /**
-   * Timeout in milliseconds, including retries.
+   * The timeout, including retries.
    *
    * @defaultValue 30000 (10000 for {@link GroupAdmin.list})
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /** Cancels the call with `CANCELLED`. A change that was already sent may still be applied. */
   readonly signal?: AbortSignal;
 }
@@ -71,8 +73,9 @@ export class AdminCalls {
     options: RequestOptions = {},
     resolveTarget?: () => string,
   ): Promise<Response> {
-    const { clock, random } = this.#machine;
-    const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'options');
+    const { clock, random, checkTimers } = this.#machine;
+    checkTimers?.();
+    const { timeoutMs = defaultTimeoutMs } = withDurations(validateOptions(options, 'options'));
     const startedMs = clock.now();
     const deadlineMs = startedMs + timeoutMs;
     const { signal } = options;
@@ -109,7 +112,7 @@ export class AdminCalls {
         lastError = moreInformativeError(lastError ?? error, error);
         this.#metadata.requestUpdate();
       },
-    });
+    }).catch(rethrowAtCaller);
   }
 
   /** Applies a change, then waits briefly for it to appear in this client's metadata. */
@@ -134,7 +137,7 @@ export class AdminCalls {
       { topics: ['-'], minRevision: this.#metadata.view.revision, linearizable: true },
       options,
     );
-    await this.awaitRevision(revision, options.timeoutMs, options.signal);
+    await this.awaitRevision(revision, withDurations(options).timeoutMs, options.signal);
   }
 
   /** Waits for this client's metadata to reach `revision`. Returns normally on timeout. */

@@ -16,6 +16,7 @@ import { failureToError } from '../../proto/model/failure.ts';
 import { groupSettings, readGroupSettings } from '../../proto/model/group-settings.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { encodeSetting } from '../../proto/model/units.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -26,7 +27,12 @@ import { addressOf, type ClusterView, leaderOf } from '../metadata/cluster-view.
 import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { resolveStartInRange, selectPartitions } from '../reader/offset-resolver.ts';
 import type { ReadStart } from '../reader/reader-options.ts';
-import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import {
+  invalidRequest,
+  rejectUnknownOptions,
+  validateOptions,
+  withDurations,
+} from '../validation.ts';
 import { type WaitOptions, waitForCallback } from '../waiting.ts';
 import type { RequestOptions } from './admin-calls.ts';
 
@@ -177,7 +183,7 @@ export class GroupAdmin {
    */
   async list(options: RequestOptions = {}): Promise<GroupSummaryInfo[]> {
     const { runtime: machine, metadata } = this.#context;
-    const { timeoutMs = defaultListTimeoutMs } = validateOptions(options, 'options');
+    const { timeoutMs = defaultListTimeoutMs } = withDurations(validateOptions(options, 'options'));
     const deadlineMs = machine.clock.now() + timeoutMs;
     const groups = new Map<string, GroupSummaryInfo>();
     let after: string | undefined = '';
@@ -250,7 +256,7 @@ export class GroupAdmin {
     const reset: string[] = [];
     for (const [name, value] of Object.entries(validateOptions(changes, 'changes')))
       if (value === undefined) reset.push(name);
-      else set.set(name, String(value));
+      else set.set(name, encodeSetting(name, value));
     await calls.change(
       adminService.alterGroup,
       { requestId: calls.requestId(), group, set, reset },
@@ -333,8 +339,9 @@ export async function withGroupCoordinator<Result>(
     signal: AbortSignal,
   ) => Promise<Result>,
 ): Promise<Result> {
-  const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } =
-    validateLimits(options);
+  const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } = withDurations(
+    validateLimits(options),
+  );
   const coordinator = new GroupCoordinatorClient(context, group, signal);
   try {
     return await run(coordinator, timeoutMs, signal);

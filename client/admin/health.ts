@@ -3,7 +3,7 @@
 import { adminService, type RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import type { ClientContext } from '../client-context.ts';
-import { validateNodeId, validateOptions } from '../validation.ts';
+import { validateNodeId, validateOptions, withDurations } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
 import {
   type BrokerInfo,
@@ -49,7 +49,7 @@ export async function checkHealth(
   options: RequestOptions = {},
 ): Promise<ClusterHealth> {
   const { calls } = context;
-  const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'options');
+  const { timeoutMs = defaultTimeoutMs } = withDurations(validateOptions(options, 'options'));
   const limits = { ...options, timeoutMs };
   const quorum = await calls.call(adminService.describeQuorum, {}, limits).catch(ignoreUnavailable);
   if (quorum?.cluster === undefined)
@@ -169,7 +169,7 @@ async function voteProblems(
     const broker = cluster.brokers.find(({ nodeId }) => nodeId === node);
     const isDown = broker?.state.startsWith('active') === false;
     if (isDown || voter?.status === 'up' || voter?.hasLostStorage === true) return known;
-    const timeoutMs = Math.min(limits.timeoutMs ?? voteQueryMs, voteQueryMs);
+    const timeoutMs = Math.min(withDurations(limits).timeoutMs ?? voteQueryMs, voteQueryMs);
     const own = await describeNode(
       context,
       { nodeId: validateNodeId(node) },

@@ -1,4 +1,5 @@
 /** Requests about the process of one broker or controller. None of them needs a quorum. */
+
 import {
   adminService,
   type DescribeNodeRequest,
@@ -16,6 +17,7 @@ import {
   validateList,
   validateNodeId,
   validateOptions,
+  withDurations,
 } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
 import { ignoreUnavailable } from './statistics.ts';
@@ -110,7 +112,7 @@ async function callNode<Request extends { readonly nodeId?: NodeId | undefined }
   request: NoInfer<Request>,
   options: RequestOptions,
 ): Promise<Response> {
-  const { timeoutMs = defaultTimeoutMs } = options;
+  const { timeoutMs = defaultTimeoutMs } = withDurations(options);
   const { nodeId } = request;
   const broker = nodeId === undefined ? undefined : metadata.view.brokers.get(nodeId);
   // Rotating through the brokers would end with the error of a dead relay instead of the node's.

@@ -9,7 +9,7 @@ import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibilit
 import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import { addressOf, type ClusterView, type TopicView } from '../metadata/cluster-view.ts';
-import { validateNodeId } from '../validation.ts';
+import { validateNodeId, withDurations } from '../validation.ts';
 import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 import {
   awaitedReplicas,
@@ -293,6 +293,6 @@ export async function findFullDisks(
 function diskQueryLimits(options: RequestOptions = {}): RequestOptions {
   return {
     ...options,
-    timeoutMs: Math.min(options.timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
+    timeoutMs: Math.min(withDurations(options).timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
   };
 }

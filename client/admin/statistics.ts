@@ -8,7 +8,12 @@ import { isDenial } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { addressOf, type TopicView } from '../metadata/cluster-view.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
-import { rejectUnknownOptions, validateNodeId, validateOptions } from '../validation.ts';
+import {
+  rejectUnknownOptions,
+  validateNodeId,
+  validateOptions,
+  withDurations,
+} from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
 import type { SettingInfo } from './topic-admin.ts';
 
@@ -113,7 +118,7 @@ export async function fetchTopicStats(
     { topic: true, timeoutMs: true, signal: true },
     'topicStats',
   );
-  const { topic, signal, timeoutMs = statsTimeoutMs } = options;
+  const { topic, signal, timeoutMs = statsTimeoutMs } = withDurations(options);
   if (topic !== undefined) await awaitTopic(context, topic, { signal, timeoutMs });
   const { topicsById } = context.metadata.view;
   const reports = await fetchLogReports(context, options);
@@ -128,7 +133,7 @@ export async function fetchLogReports(
   { calls, metadata }: Pick<ClientContext, 'calls' | 'metadata'>,
   options: TopicStatsOptions = {},
 ): Promise<ReadonlyMap<TopicId, ReadonlyMap<number, TopicLogs>>> {
-  const { topic, timeoutMs = statsTimeoutMs } = options;
+  const { topic, timeoutMs = statsTimeoutMs } = withDurations(options);
   const { brokers } = metadata.view;
   const reports = new Map<TopicId, Map<number, TopicLogs>>();
   const queries = [...brokers.values()]

@@ -6,7 +6,7 @@ import { partitionNumber, type TopicPartition } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../client-context.ts';
 import type { CoordinatorClient } from '../connection/coordinator-client.ts';
 import { transactionCoordinatorClient } from '../producer/transaction-manager.ts';
-import { invalidRequest, validateOptions } from '../validation.ts';
+import { invalidRequest, validateOptions, withDurations } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
 
 /** A transactional ID and its current or last transaction. */
@@ -127,9 +127,8 @@ export class TransactionAdmin {
   ): Promise<Result> {
     if (typeof transactionalId !== 'string')
       throw invalidRequest('transactionalId: expected a string');
-    const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } = validateOptions(
-      options,
-      'options',
+    const { signal = new AbortController().signal, timeoutMs = defaultTimeoutMs } = withDurations(
+      validateOptions(options, 'options'),
     );
     const coordinator = transactionCoordinatorClient(this.#context, transactionalId, signal);
     try {

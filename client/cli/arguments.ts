@@ -1,8 +1,10 @@
 /** Parses command-line arguments and their values. Anything ambiguous is a `UsageError`. */
+
 import { parseArgs } from 'node:util';
 import type { TopicPartition } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
+import { parseQuantity } from '../../proto/model/units.ts';
 import type { ReadStart } from '../reader/reader-options.ts';
 import {
   type Command,
@@ -11,7 +13,7 @@ import {
   commandClock,
   UsageError,
 } from './command.ts';
-import { parseQuantity, toBaseUnit } from './units.ts';
+import { toBaseUnit } from './units.ts';
 
 /** Options accepted by every command. */
 export const commonOptions: readonly CommandOption[] = [

@@ -2,12 +2,13 @@
  * Finds the coordinator of a group, transactional ID or lock and sends requests to it,
  * rediscovering it after failures. Requests and streams share one channel.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { BackoffPolicy } from '../../proto/runtime/backoff.ts';
 import { type FailedAttempts, retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { ClientContext } from '../client-context.ts';
-import { moreInformativeError, throwLookupError } from '../errors.ts';
+import { moreInformativeError, rethrowAtCaller, throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 
 /** Asks any broker for the coordinator's address. */
@@ -116,7 +117,7 @@ export class CoordinatorClient {
       backoff: ({ code }) => (busyCodes.has(code) ? busyBackoff(partitions) : backoff),
       preferError: moreInformativeError,
       onRetry: (error) => channel && this.invalidate(channel, error),
-    });
+    }).catch(rethrowAtCaller);
   }
 
   async #find(timeoutMs: number): Promise<RpcChannel> {

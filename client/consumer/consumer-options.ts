@@ -1,17 +1,21 @@
 /** Consumer options and events, with the options' defaults and validation. */
+
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { type Isolation, isolations } from '../reader/reader-options.ts';
 import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
+  type InMs,
   invalidRequest,
   rejectUnknownOptions,
   validateChoice,
   validateOptions,
+  withDurations,
 } from '../validation.ts';
 
 /**
@@ -55,7 +59,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * The interval between automatic commits.
    * @defaultValue 1000
    */
-  readonly autoCommitIntervalMs?: number;
+  readonly autoCommitIntervalMs?: Duration;
   /**
    * What to do if the next offset is not in the log: throw `OFFSET_OUT_OF_RANGE`, or continue from
    * the earliest or latest offset.
@@ -77,7 +81,7 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * How long the coordinator keeps a member that sends no heartbeats.
    * @defaultValue 15000
    */
-  readonly sessionTimeoutMs?: number;
+  readonly sessionTimeoutMs?: Duration;
   /**
    * The replica to fetch from: the leader, or an in-sync replica (preferably in {@link rack}).
    * @defaultValue 'leader'
@@ -103,18 +107,18 @@ export interface ConsumerOptions<T extends string | Topic = string> {
    * A record that takes longer than this raises a `slow-handler` event.
    * @defaultValue 30000
    */
-  readonly slowHandlerMs?: number;
+  readonly slowHandlerMs?: Duration;
   /**
    * How long to wait for in-flight records before releasing a revoked partition, and how long a
    * failed `run` waits for its other handlers.
    * @defaultValue 60000
    */
-  readonly rebalanceTimeoutMs?: number;
+  readonly rebalanceTimeoutMs?: Duration;
   /**
    * How long `close` waits for handlers, final commits and, after a failover, the new coordinator.
    * @defaultValue 5000
    */
-  readonly closeTimeoutMs?: number;
+  readonly closeTimeoutMs?: Duration;
   /**
    * Receives rebalance and error events. It is not awaited. If it throws or rejects, the loop or
    * `run` throws that error.
@@ -149,15 +153,16 @@ export type ConsumerEvent =
 
 /** The options with defaults applied. */
 export interface ConsumerSettings
-  extends Required<Omit<ConsumerOptions, 'signal' | 'rack' | 'onEvent' | 'onInvalid'>> {
+  extends Required<Omit<InMs<ConsumerOptions>, 'signal' | 'rack' | 'onEvent' | 'onInvalid'>> {
   readonly rack: string | undefined;
   readonly signal: AbortSignal | undefined;
   readonly onEvent: (event: ConsumerEvent) => unknown;
 }
 
 /** Validates the options and applies the defaults. */
-export function consumerSettings(options: ConsumerOptions<string | Topic>): ConsumerSettings {
-  const { group, topicPattern = '' } = validateOptions(options, 'consumer');
+export function consumerSettings(given: ConsumerOptions<string | Topic>): ConsumerSettings {
+  const options = withDurations(validateOptions(given, 'consumer'));
+  const { group, topicPattern = '' } = options;
   const topics = subscribedNames(options);
   if (typeof topicPattern !== 'string')
     throw invalidRequest(

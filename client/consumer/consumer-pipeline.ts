@@ -39,7 +39,8 @@ export class ConsumerPipeline {
   #timer: Timer | undefined;
   #committedMs: number;
   #isCommitting = false;
-  #isClosing = false;
+  /** How long the close may take, once it has begun. */
+  #closingMs: number | undefined;
 
   constructor(context: ClientContext, settings: ConsumerSettings) {
     this.#context = context;
@@ -140,8 +141,8 @@ export class ConsumerPipeline {
   /**
    * Commits more often from now on, because a slow handler may leave no time for the final commit.
    */
-  beginClose(): void {
-    this.#isClosing = true;
+  beginClose(deadlineMs: number): void {
+    this.#closingMs = deadlineMs - this.#context.runtime.clock.now();
     this.#scheduleTick();
   }
 
@@ -273,8 +274,8 @@ export class ConsumerPipeline {
   }
 
   #scheduleTick(): void {
-    const { autoCommitIntervalMs, slowHandlerMs, closeTimeoutMs } = this.settings;
-    const commitMs = this.#isClosing ? closeTimeoutMs / 10 : autoCommitIntervalMs;
+    const { autoCommitIntervalMs, slowHandlerMs } = this.settings;
+    const commitMs = this.#closingMs === undefined ? autoCommitIntervalMs : this.#closingMs / 10;
     const everyMs = Math.max(10, Math.min(commitMs, slowHandlerMs / 2, 1_000));
     this.#timer?.cancel();
     this.#timer = this.#context.runtime.clock.after(everyMs, () => {
@@ -297,7 +298,8 @@ export class ConsumerPipeline {
       if (elapsedMs !== undefined)
         settings.onEvent({ kind: 'slow-handler', elapsedMs, ...owned.topicPartition });
     }
-    const isDue = this.#isClosing || nowMs - this.#committedMs >= settings.autoCommitIntervalMs;
+    const isDue =
+      this.#closingMs !== undefined || nowMs - this.#committedMs >= settings.autoCommitIntervalMs;
     if (isDue && !this.#isCommitting && this.isAutoCommitting()) void this.#autoCommit(nowMs);
   }
 

@@ -4,8 +4,9 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId, TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
-import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
+import { CloseDeadline, type CloseOptions } from '../closing.ts';
+import { rethrowAtCaller } from '../errors.ts';
 import type { Transaction } from '../producer/transaction.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import type { ConsumerStats } from '../stats.ts';
@@ -16,9 +17,10 @@ import { ConsumerIterators } from './consumer-iterators.ts';
 import { type ConsumerOptions, consumerSettings } from './consumer-options.ts';
 import { ConsumerPipeline } from './consumer-pipeline.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';
-import { type RecordHandler, type Run, type RunOptions, runHandlers } from './handler-runner.ts';
+import { type RecordHandler, type Run, runHandlers } from './handler-runner.ts';
 import type { OwnedPartition } from './owned-partition.ts';
 import type { Delivery } from './record-source.ts';
+import type { RunOptions } from './run-options.ts';
 import {
   isInDoubt,
   type TransformHandler,
@@ -46,6 +48,7 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
    * Records still in the handlers of a failed run. They are redelivered, so must not be committed.
    */
   readonly #orphanedRecords = new WeakSet<object>();
+  readonly #closeDeadline: CloseDeadline;
   #closing: Promise<void> | undefined;
 
   /** @internal */
@@ -58,6 +61,7 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
     this.#decoder = new RecordDecoder(options.topics ?? [], options.onInvalid);
     this.#context = context;
     this.#onClosed = onClosed;
+    this.#closeDeadline = new CloseDeadline(context.runtime.clock, settings.closeTimeoutMs);
     this.#signal = settings.signal;
     this.#pipeline = new ConsumerPipeline(context, settings);
     this.#iterators = new ConsumerIterators(this.#pipeline.source, (delivery) =>
@@ -209,6 +213,10 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
    * the record again, or if a loop received the record before a seek.
    */
   async commit(delivered?: ReadRecord | TypedRecord | ReadBatch): Promise<void> {
+    await this.#commit(delivered).catch(rethrowAtCaller);
+  }
+
+  async #commit(delivered: ReadRecord | TypedRecord | ReadBatch | undefined): Promise<void> {
     if (delivered === undefined) return this.#pipeline.commitAll();
     const { handled, owned, last, upTo } = this.#locate(delivered);
     const isBeforeSeek = owned.isBeforeSeek(ReadRecord.rangeOf(handled).seekId, upTo.offset);
@@ -270,7 +278,8 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
    * It waits for the handlers of a run, so do not await it inside one. It does not wait for the
    * body of a `for await` loop, so let the loop finish its record first.
    */
-  close(): Promise<void> {
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#closeDeadline.limit(options);
     this.#closing ??= this.#close();
     return this.#closing;
   }
@@ -339,17 +348,12 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
   };
 
   async #close(): Promise<void> {
-    const { settings, source, membership } = this.#pipeline;
-    const { clock } = this.#context.runtime;
-    const deadlineMs = clock.now() + settings.closeTimeoutMs;
+    const { source, membership } = this.#pipeline;
     this.#signal?.removeEventListener('abort', this.#onAbort);
     source.finish();
-    this.#pipeline.beginClose();
-    const timeout = sleep(clock, settings.closeTimeoutMs, this.#pipeline.signal).catch(
-      () => undefined,
-    );
-    await Promise.race([this.#drain(), timeout]);
-    await membership.leave(deadlineMs);
+    this.#pipeline.beginClose(this.#closeDeadline.atMs);
+    await this.#closeDeadline.wait(this.#drain());
+    await membership.leave(this.#closeDeadline.atMs);
     this.#pipeline.close();
     await this.#run?.ended.catch(() => undefined);
     this.#onClosed();

@@ -2,12 +2,14 @@
  * Delivers fetched records in partition order, skipping partitions that the member may no longer
  * own. It supports one caller at a time.
  */
+
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { rethrowAtCaller } from '../errors.ts';
 import { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { FetchedChunk } from '../reader/fetch-buffer.ts';
 import type { Fetcher } from '../reader/fetcher.ts';
@@ -26,6 +28,11 @@ export interface Delivery<Item> {
   readonly offset: Offset;
   /** The offset to rewind to if the item is not handled. */
   readonly first: Offset;
+}
+
+/** True if the record's partition was revoked or moved after the delivery. */
+export function isSuperseded({ owned, tracker }: Delivery<ReadRecord>): boolean {
+  return owned.isClosed || owned.tracker !== tracker;
 }
 
 interface RecordSourceOptions {
@@ -267,10 +274,10 @@ export class RecordSource {
   }
 
   #throwFailure(): void {
-    if (this.#end?.error !== undefined) throw this.#end.error;
+    if (this.#end?.error !== undefined) rethrowAtCaller(this.#end.error);
     this.#retry?.();
     const failure = this.#failures.shift();
     this.#retry = failure?.retry;
-    if (failure !== undefined) throw failure.error;
+    if (failure !== undefined) rethrowAtCaller(failure.error);
   }
 }

@@ -5,8 +5,10 @@
  * A record stays in flight until its transaction ends. A rebalance therefore waits for the commit,
  * and an abort rewinds to the last committed record.
  */
+
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
@@ -19,6 +21,7 @@ import {
   rejectUnknownOptions,
   validateCount,
   validateOptions,
+  withDurations,
 } from '../validation.ts';
 import type { ConsumerPipeline } from './consumer-pipeline.ts';
 import type { Delivery } from './record-source.ts';
@@ -47,7 +50,7 @@ export interface TransformOptions {
    * if none is.
    * @defaultValue 100
    */
-  readonly commitIntervalMs?: number;
+  readonly commitIntervalMs?: Duration;
 }
 
 const defaultTimeoutMs = 10_000;
@@ -82,7 +85,7 @@ export class TransformLoop {
       { producer: true, maxRecords: true, commitIntervalMs: true },
       'transform',
     );
-    const { producer, maxRecords = 1_000, commitIntervalMs = 100 } = options;
+    const { producer, maxRecords = 1_000, commitIntervalMs = 100 } = withDurations(options);
     if (producer !== undefined && !(producer instanceof Producer))
       throw invalidRequest('transform: producer must be a result of client.producer()');
     this.#context = context;

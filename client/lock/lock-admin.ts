@@ -9,7 +9,7 @@ import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
 import type { RequestOptions } from '../admin/admin-calls.ts';
 import type { ClientContext } from '../client-context.ts';
 import { withJson } from '../json.ts';
-import { invalidRequest, validateOptions } from '../validation.ts';
+import { invalidRequest, validateOptions, withDurations } from '../validation.ts';
 import { resolveGuard } from './lock.ts';
 import type { LockCallLimits, LockRouter } from './lock-router.ts';
 
@@ -117,7 +117,9 @@ export class LockAdmin {
   }
 
   #resolve(options: RequestOptions): LockCallLimits {
-    const { timeoutMs = defaultTimeoutMs, signal } = validateOptions(options, 'options');
+    const { timeoutMs = defaultTimeoutMs, signal } = withDurations(
+      validateOptions(options, 'options'),
+    );
     return { deadlineMs: this.#context.runtime.clock.now() + timeoutMs, signal };
   }
 }

@@ -1,4 +1,5 @@
 /** Acquires, watches and releases the locks of one client. */
+
 import {
   type AcquireLockRequest,
   lockService,
@@ -7,11 +8,17 @@ import {
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { checkLockName, checkLockTerms, lockLost } from '../../proto/model/locks.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { ClientContext } from '../client-context.ts';
-import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import {
+  invalidRequest,
+  rejectUnknownOptions,
+  validateOptions,
+  withDurations,
+} from '../validation.ts';
 import { interruptible } from '../waiting.ts';
 import { LeaseRenewer, LockLease } from './lease-renewer.ts';
 import { Lock } from './lock.ts';
@@ -25,17 +32,17 @@ export interface LockOptions {
    * A shorter TTL gives a faster takeover, but loses the lock in shorter pauses and outages.
    * @defaultValue 10000
    */
-  readonly ttlMs?: number;
+  readonly ttlMs?: Duration;
   /**
    * Shown to watchers, such as the address of an elected leader. At most 1,024 bytes.
    * @defaultValue ''
    */
   readonly value?: string;
   /**
-   * How long to try, in milliseconds, before failing with `DEADLINE_EXCEEDED`.
+   * How long to try before failing with `DEADLINE_EXCEEDED`.
    * @defaultValue no limit for `lock`, and 30000 for `tryLock`
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /** Stops waiting, with `CANCELLED`. It has no effect once the lock is held. */
   readonly signal?: AbortSignal;
 }
@@ -97,8 +104,9 @@ export class LockManager {
   }
 
   async #claim(name: string, options: LockOptions, onlyIfFree: boolean): Promise<Lock | undefined> {
+    this.#context.runtime.checkTimers?.();
     const request = this.#createRequest(name, options, onlyIfFree);
-    const { timeoutMs = onlyIfFree ? defaultTryTimeoutMs : Infinity } = options;
+    const { timeoutMs = onlyIfFree ? defaultTryTimeoutMs : Infinity } = withDurations(options);
     if (typeof timeoutMs !== 'number' || !(timeoutMs > 0))
       throw invalidRequest(
         `timeoutMs ${timeoutMs}: expected a number above 0; use tryLock to avoid waiting`,
@@ -133,7 +141,7 @@ export class LockManager {
   #createRequest(name: string, options: LockOptions, onlyIfFree: boolean): AcquireLockRequest {
     const known = { ttlMs: true, value: true, timeoutMs: true, signal: true };
     rejectUnknownOptions(validateOptions(options, 'lock'), known, 'lock');
-    const { ttlMs = defaultTtlMs, value = '' } = options;
+    const { ttlMs = defaultTtlMs, value = '' } = withDurations(options);
     checkLockName(name);
     checkLockTerms({ ttlMs, value });
     const claimId = this.#context.runtime.random.uuid();

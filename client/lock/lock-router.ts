@@ -2,6 +2,7 @@
  * Routes lock requests to their coordinators. A client may use thousands of locks, so they share
  * one table of coordinators and a few connections, rather than a `CoordinatorClient` each.
  */
+
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
@@ -12,7 +13,7 @@ import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { ClientContext } from '../client-context.ts';
 import { stallMs } from '../client-log.ts';
-import { throwLookupError } from '../errors.ts';
+import { rethrowAtCaller, throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 import { raceAbort } from '../waiting.ts';
 
@@ -94,7 +95,14 @@ export class LockRouter {
       if (clock.now() - startMs >= stallMs + attemptMs) log.warnStalledRequest(method.path, err);
       this.refresh();
     };
-    return retry(attempt, { clock, random, deadlineMs, signal, backoff: retryDelays, onRetry });
+    return retry(attempt, {
+      clock,
+      random,
+      deadlineMs,
+      signal,
+      backoff: retryDelays,
+      onRetry,
+    }).catch(rethrowAtCaller);
   }
 
   /** Makes one attempt. */

@@ -8,7 +8,7 @@ import type { ClientContext } from '../client-context.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import type { Topic } from '../typed/topic.ts';
-import { invalidRequest } from '../validation.ts';
+import { invalidRequest, withDurations } from '../validation.ts';
 import type { LockLease } from './lease-renewer.ts';
 
 /** A partition that refuses the tokens of earlier holders. Returned by {@link Lock.fence}. */
@@ -68,7 +68,7 @@ export class Lock implements LockGuard, AsyncDisposable {
     } = this.#context;
     const name = typeof topic === 'string' ? topic : topic.name;
     const guard = resolveGuard(this);
-    const deadlineMs = clock.now() + (options.timeoutMs ?? defaultFenceTimeoutMs);
+    const deadlineMs = clock.now() + (withDurations(options).timeoutMs ?? defaultFenceTimeoutMs);
     const remaining = (): RequestOptions => ({ ...options, timeoutMs: deadlineMs - clock.now() });
     // The cached metadata may lack a partition to which an earlier holder already writes.
     const { topics } = await calls.call(

@@ -2,11 +2,13 @@
  * Delivers the outcome of a batch to the callers that wait for it. A `send` costs one promise per
  * record; `sendBatch` and bulk writers share one waiter among many records.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { rethrowAtCaller } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { type BatchReceipt, Receipt } from './receipt.ts';
 
-export type RecordWaiter = Pick<DeferredReceipt, 'resolve' | 'reject'>;
+export type RecordWaiter = Pick<DeferredReceipt, 'resolve'>;
 
 /** Waits for many records at once: a `sendBatch` call or a bulk writer. */
 export interface GroupWaiter {
@@ -29,13 +31,11 @@ export class BatchWaiters {
    * Parallel arrays for the records with their own promise, to avoid keeping an object for each.
    */
   #resolves: RecordWaiter['resolve'][] = [];
-  #rejects: RecordWaiter['reject'][] = [];
   #indexes: number[] = [];
 
   addRecord(index: number, waiter: RecordWaiter): void {
     this.#endRange(index);
     this.#resolves.push(waiter.resolve);
-    this.#rejects.push(waiter.reject);
     this.#indexes.push(index);
   }
 
@@ -50,7 +50,6 @@ export class BatchWaiters {
     const rest = new BatchWaiters();
     const kept = this.#indexes.filter((index) => index < at).length;
     rest.#resolves = this.#resolves.splice(kept);
-    rest.#rejects = this.#rejects.splice(kept);
     rest.#indexes = this.#indexes.splice(kept).map((index) => index - at);
     for (const range of this.#ranges) {
       const { group, from, end } = range;
@@ -72,7 +71,7 @@ export class BatchWaiters {
   }
 
   fail(error: HighwaterError, recordCount: number): void {
-    for (const reject of this.#rejects) reject(error);
+    for (const resolve of this.#resolves) failReceipt(resolve, error);
     for (const { group, from, end = recordCount } of this.#ranges)
       group.onFailed(error, end - from);
   }
@@ -192,16 +191,13 @@ function toWrittenRange(batch: BatchReceipt, from: number, count: number): Writt
 
 interface DeferredReceipt {
   readonly promise: Promise<Receipt>;
-  readonly resolve: (receipt: Receipt) => void;
-  readonly reject: (error: HighwaterError) => void;
+  readonly resolve: (receipt: Receipt | PromiseLike<never>) => void;
 }
 
 let lastResolve: DeferredReceipt['resolve'] = () => {};
-let lastReject: DeferredReceipt['reject'] = () => {};
 
-const capture = (resolve: DeferredReceipt['resolve'], reject: DeferredReceipt['reject']): void => {
+const capture = (resolve: DeferredReceipt['resolve']): void => {
   lastResolve = resolve;
-  lastReject = reject;
 };
 
 /**
@@ -210,5 +206,16 @@ const capture = (resolve: DeferredReceipt['resolve'], reject: DeferredReceipt['r
  */
 export function deferReceipt(): DeferredReceipt {
   const promise = new Promise<Receipt>(capture);
-  return { promise, resolve: lastResolve, reject: lastReject };
+  return { promise, resolve: lastResolve };
+}
+
+/**
+ * Rejects the promise of a `send`, with its caller in the stack. A thenable runs only if that promise
+ * is still pending, whereas an ignored promise would be an unhandled rejection.
+ */
+export function failReceipt(resolve: DeferredReceipt['resolve'], error: HighwaterError): void {
+  resolve({
+    // oxlint-disable-next-line unicorn/no-thenable
+    then: (fulfil, reject) => Promise.resolve(error).then(rethrowAtCaller).then(fulfil, reject),
+  });
 }

@@ -3,6 +3,7 @@
  * and `Producer.barrier`. The current leader is asked, and responds with LEADERSHIP_LOST if its log
  * does not contain the records.
  */
+
 import {
   type AwaitStoredResponse,
   produceService,
@@ -11,6 +12,7 @@ import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { asMaybeWritten, HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -24,6 +26,7 @@ import {
   validateChoice,
   validateCount,
   validateOptions,
+  withDurations,
 } from '../validation.ts';
 import { waitForCallback } from '../waiting.ts';
 
@@ -59,10 +62,10 @@ export interface DurabilityStatus {
 /** Limits on waiting for durability. */
 export interface DurabilityOptions {
   /**
-   * How long to wait, in milliseconds.
+   * How long to wait.
    * @defaultValue 30000
    */
-  readonly timeoutMs?: number;
+  readonly timeoutMs?: Duration;
   /** Cancels the wait. The records are not affected. */
   readonly signal?: AbortSignal;
 }
@@ -72,7 +75,7 @@ const maxAttemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 
 function validateWantedLevel(wanted: DurabilityTarget, options: DurabilityOptions): void {
-  const { timeoutMs = defaultTimeoutMs } = validateOptions(options, 'limits');
+  const { timeoutMs = defaultTimeoutMs } = withDurations(validateOptions(options, 'limits'));
   validateOptions(wanted, 'level');
   if ('replicas' in wanted) validateCount(wanted.replicas, 1, 'replicas');
   else validateChoice(wanted.acks, acksLevels, 'acks');
@@ -102,7 +105,7 @@ async function pollUntilReached(
   options: DurabilityOptions,
 ): Promise<DurabilityStatus> {
   const { clock, random } = context.runtime;
-  const deadlineMs = clock.now() + (options.timeoutMs ?? defaultTimeoutMs);
+  const deadlineMs = clock.now() + (withDurations(options).timeoutMs ?? defaultTimeoutMs);
   let last: DurabilityStatus = { isReached: false, storedBy: [], isrSize: 0 };
   const { signal } = options;
   const query = () => {
@@ -205,7 +208,7 @@ export async function runBarrier(
 ): Promise<readonly BarrierResult[]> {
   validateWantedLevel(wanted, validateOptions(wanted, 'barrier'));
   const { clock } = context.runtime;
-  const { signal, timeoutMs = defaultTimeoutMs } = wanted;
+  const { signal, timeoutMs = defaultTimeoutMs } = withDurations(wanted);
   const deadlineMs = clock.now() + timeoutMs;
   const isFlushed = await waitForCallback({ clock, deadlineMs, signal }, (end) => {
     void host.flush().then(end);

@@ -1,20 +1,24 @@
 /** Producer options, with their defaults and validation. */
+
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
 import { type Session, validateSession } from '../session.ts';
 import {
   formatValue,
+  type InMs,
   rejectUnknownOptions,
   validateChoice,
   validateOptions,
+  withDurations,
 } from '../validation.ts';
 import type { ProducerRecord } from './producer-record.ts';
 
 /** Returns the partition for a record, from 0 to `count - 1`. Called once per record. */
 export type Partitioner = (record: ProducerRecord, count: number) => number;
 
-/** Options for {@link Client.producer}. Durations are in milliseconds. */
+/** Options for {@link Client.producer}. */
 export interface ProducerOptions {
   /**
    * Acknowledgement level for sends that do not set their own.
@@ -48,23 +52,23 @@ export interface ProducerOptions {
    * Time limit from `send` to its outcome, including all retries.
    * @defaultValue 120000
    */
-  readonly deliveryTimeoutMs?: number;
+  readonly deliveryTimeoutMs?: Duration;
   /**
    * How long a leader may wait for replication in one attempt.
    * @defaultValue 30000
    */
-  readonly requestTimeoutMs?: number;
+  readonly requestTimeoutMs?: Duration;
   /**
    * How long a leader with requests in flight may stay silent before it gets a health probe. Also
    * how long to wait for a producer ID before reporting the delay to `onRetry`.
    * @defaultValue 2000
    */
-  readonly probeAfterMs?: number;
+  readonly probeAfterMs?: Duration;
   /**
    * How long `close` waits for pending sends.
    * @defaultValue 10000
    */
-  readonly closeTimeoutMs?: number;
+  readonly closeTimeoutMs?: Duration;
   /**
    * The name under which this producer runs transactions. Its first transaction fences every earlier
    * producer of that name and aborts what they left open. Give each instance of a service its own
@@ -77,7 +81,7 @@ export interface ProducerOptions {
    * producer crashes, readers of its partitions can be delayed for this long.
    * @defaultValue 60000
    */
-  readonly transactionTimeoutMs?: number;
+  readonly transactionTimeoutMs?: Duration;
   /**
    * Chooses the partition of records that do not set one.
    * @defaultValue murmur2 hash of the key, or sticky partitioning for records without a key
@@ -122,7 +126,7 @@ const maxSweepIntervalMs = 250;
 
 /** The options with defaults applied. */
 export type ProducerSettings = Required<
-  Omit<ProducerOptions, 'partitioner' | 'session' | 'onRetry' | 'transactionalId'>
+  Omit<InMs<ProducerOptions>, 'partitioner' | 'session' | 'onRetry' | 'transactionalId'>
 >;
 
 /** Validates the options and applies the defaults. */
@@ -134,7 +138,9 @@ export function producerSettings(options: ProducerOptions): ProducerSettings {
     'producer',
   );
   validateSession(options.session);
-  const provided = Object.entries(options).filter(([, value]) => value !== undefined);
+  const provided = Object.entries(withDurations(options)).filter(
+    ([, value]) => value !== undefined,
+  );
   const settings: ProducerSettings = { ...defaults, ...Object.fromEntries(provided) };
   validateChoice(settings.acks, acksLevels, 'acks');
   validateChoice(settings.compression, compressionNames, 'compression');

@@ -13,7 +13,6 @@ import {
   type RecordHeaders,
 } from '../../proto/records/record-writer.ts';
 import {
-  findUnknownOption,
   formatValue,
   invalidRequest,
   rejectUnknownOptions,
@@ -107,6 +106,23 @@ const recordNames: Readonly<Record<keyof ProducerRecord, true>> = {
   timestamp: true,
   deliverAt: true,
 };
+/** Ignored, so that a consumed record or a job can be forwarded as `{ ...record, topic }`. */
+const consumedNames = new Set(['offset', 'leaderEpoch', 'attempt', 'maxAttempts', 'signal']);
+/** Advice for the options of other libraries, and for misplaced ones. */
+const advice = new Map([
+  ['delay', 'to delay a job, use deliverAt: Date.now() + delay'],
+  [
+    'jobId',
+    'jobs are not deduplicated by ID, so put it in the key and make the handler idempotent',
+  ],
+  ['attempts', 'set attempts on the queue'],
+  ['repeat', 'for a repeating job, use schedule()'],
+  ['messages', 'to send several records, use sendBatch()'],
+  ['guard', 'pass the guard as an option, as in send(record, { guard })'],
+  ['acks', 'pass acks as an option, as in send(record, { acks })'],
+]);
+/** September 2001. A smaller number is a delay or a time in seconds, and would be due at once. */
+const minDeliverAtMs = 1e12;
 /** Checked strictly: ignoring a misplaced `expectedOffset` would make the write unconditional. */
 const optionNames = {
   send: { acks: true, guard: true, signal: true },
@@ -153,15 +169,11 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
   const { topic, key, value, headers, timestamp } = record;
   if (typeof topic !== 'string')
     return invalidRequest('record.topic: expected a topic name or a result of defineTopic');
-  if (value === undefined) {
-    const error = findUnknownOption(record, recordNames, 'record');
-    if (error !== undefined) return error;
+  for (const name in record) {
+    // Comparing the usual names first keeps this off the profile of a fast producer.
+    if (name === 'topic' || name === 'value' || name === 'key') continue;
+    if (isUnknownField(record, name)) return unknownFieldError(name);
   }
-  // Other extra fields are harmless, but ignoring this one would leave the write unguarded.
-  if ('guard' in record)
-    return invalidRequest(
-      'record.guard: pass the guard as an option, as in send(record, { guard })',
-    );
   if (!isBytes(key)) return invalidRequest('record.key: expected a string, bytes or null');
   if (!isBytes(value))
     return invalidRequest(
@@ -172,14 +184,30 @@ export function findRecordError(record: ProducerRecord): HighwaterError | undefi
   return headers === undefined ? undefined : findHeadersError(headers);
 }
 
+function isUnknownField(record: ProducerRecord, name: string): boolean {
+  if (Object.hasOwn(recordNames, name)) return false;
+  const value: unknown = Reflect.get(record, name);
+  if (value === undefined) return false;
+  const wasConsumed = 'offset' in record && 'timestamp' in record;
+  return !(wasConsumed && (consumedNames.has(name) || typeof value === 'function'));
+}
+
+function unknownFieldError(name: string): HighwaterError {
+  const accepted = Object.keys(recordNames).join(', ');
+  const hint = advice.has(name) ? `; ${advice.get(name)}` : '';
+  return invalidRequest(
+    `record: unknown option ${formatValue(name)}; expected one of ${accepted}${hint}`,
+  );
+}
+
 /** Moves `deliverAt` into its header. An invalid record is left for the producer to reject. */
 export function encodeDeliveryTime(record: ProducerRecord): ProducerRecord {
   if (record?.deliverAt === undefined || findRecordError(record) !== undefined) return record;
   const { deliverAt, headers = [], ...rest } = record;
   const dueMs = isDate(deliverAt) ? deliverAt.getTime() : deliverAt;
-  if (typeof dueMs !== 'number' || !(dueMs >= 0 && dueMs <= Number.MAX_SAFE_INTEGER))
+  if (typeof dueMs !== 'number' || !(dueMs >= minDeliverAtMs && dueMs <= Number.MAX_SAFE_INTEGER))
     throw invalidRequest(
-      `deliverAt ${formatValue(deliverAt)}: expected a Date or milliseconds since the Unix epoch`,
+      `deliverAt ${formatValue(deliverAt)}: expected a Date or milliseconds since the Unix epoch, such as Date.now() + 5000`,
     );
   const others = headerPairs(headers).filter(([name]) => name !== deliverAtHeader);
   return { ...rest, headers: [...others, [deliverAtHeader, String(Math.ceil(dueMs))]] };

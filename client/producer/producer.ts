@@ -8,14 +8,17 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { abortError, throwIfAborted } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../client-context.ts';
+import { CloseDeadline, type CloseOptions } from '../closing.ts';
+import { rethrowAtCaller } from '../errors.ts';
 import { resolveGuard } from '../lock/lock.ts';
 import { Session } from '../session.ts';
 import type { Tracing } from '../tracing.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import { invalidRequest, validateList, validateOffset, validateOptions } from '../validation.ts';
-import { raceAbort, type StartedWork, waitForCallback } from '../waiting.ts';
+import { raceAbort, type StartedWork } from '../waiting.ts';
 import {
   deferReceipt,
+  failReceipt,
   type GroupWaiter,
   SendBatchWaiter,
   type SentBatch,
@@ -74,6 +77,7 @@ export class Producer implements AsyncDisposable {
   #atomicBatches: TransactionManager | undefined;
   /** Set once the producer accepts no more records. */
   #closeReason: HighwaterError | undefined;
+  readonly #closeDeadline: CloseDeadline;
   #closing: Promise<void> | undefined;
 
   /** @internal */
@@ -89,6 +93,7 @@ export class Producer implements AsyncDisposable {
     this.#context = context;
     this.#settings = settings;
     this.#onClosed = onClosed;
+    this.#closeDeadline = new CloseDeadline(context.runtime.clock, settings.closeTimeoutMs);
     this.#tracing = tracing;
     this.#producerIds = producerIds;
     this.#options = options;
@@ -159,7 +164,7 @@ export class Producer implements AsyncDisposable {
               started = open.batch;
               open.addWaiter(index, deferred);
             },
-            onFailed: deferred.reject,
+            onFailed: (error) => failReceipt(deferred.resolve, error),
           },
           record,
           result,
@@ -169,8 +174,7 @@ export class Producer implements AsyncDisposable {
         result.open.addWaiter(result.index, deferred);
       }
     } catch (caught) {
-      deferred.reject(HighwaterError.from(caught));
-      return deferred.promise;
+      return Promise.reject(HighwaterError.from(caught));
     }
     if (signal === undefined) return deferred.promise;
     return raceAbort(deferred.promise, signal, () => started);
@@ -186,10 +190,13 @@ export class Producer implements AsyncDisposable {
     records: { readonly [Index in keyof Topics]: RecordFor<Topics[Index]> },
     options: SendBatchOptions = {},
   ): Promise<SentBatch> {
+    this.#context.runtime.checkTimers?.();
     validateList(records, 'sendBatch');
     const encoded = records.map(encodeRecord);
-    if (this.#tracing === undefined) return this.#sendBatch(encoded, options);
-    return this.#tracing.sendBatch(encoded, (traced) => this.#sendBatch(traced, options));
+    const sent =
+      this.#tracing?.sendBatch(encoded, (traced) => this.#sendBatch(traced, options)) ??
+      this.#sendBatch(encoded, options);
+    return await sent.catch(rethrowAtCaller);
   }
 
   #sendBatch(records: readonly ProducerRecord[], options: SendBatchOptions): Promise<SentBatch> {
@@ -273,13 +280,14 @@ export class Producer implements AsyncDisposable {
   async transaction<Result>(
     body: (transaction: Transaction) => Result | Promise<Result>,
   ): Promise<Result> {
+    this.#context.runtime.checkTimers?.();
     if (typeof body !== 'function') throw invalidRequest('transaction: expected a function');
     if (this.#closeReason !== undefined) throw this.#closeReason;
     this.#transactions ??= this.#createTransactionManager(
       this.#options.transactionalId,
       this.#tracing,
     );
-    return this.#transactions.run(body);
+    return await this.#transactions.run(body).catch(rethrowAtCaller);
   }
 
   #createTransactionManager(
@@ -349,16 +357,16 @@ export class Producer implements AsyncDisposable {
    */
   barrier(wanted: DurabilityTarget & DurabilityOptions): Promise<readonly BarrierResult[]> {
     const host = { flush: () => this.#accumulator.flush(), sender: this.#sender };
-    return runBarrier(this.#context, host, wanted);
+    return runBarrier(this.#context, host, wanted).catch(rethrowAtCaller);
   }
 
   /**
    * Waits for pending sends, then fails the rest with `CLOSED`. The `outcome` of each error says
    * whether that record may have been written.
-   * @param options - `timeoutMs` overrides {@link ProducerOptions.closeTimeoutMs}.
    */
-  close(options: { readonly timeoutMs?: number } = {}): Promise<void> {
-    this.#closing ??= this.#close(options.timeoutMs ?? this.#settings.closeTimeoutMs);
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#closeDeadline.limit(options);
+    this.#closing ??= this.#close();
     return this.#closing;
   }
 
@@ -367,16 +375,11 @@ export class Producer implements AsyncDisposable {
     await this.close();
   }
 
-  async #close(timeoutMs: number): Promise<void> {
+  async #close(): Promise<void> {
     const closed = new HighwaterError('CLOSED', 'the producer is closed');
-    const { clock } = this.#context.runtime;
     this.#closeReason ??= closed;
-    await waitForCallback({ clock, deadlineMs: clock.now() + timeoutMs }, (end) => {
-      void Promise.all([this.flush(), this.#transactions?.flush()]).then(() =>
-        this.#sender.finish().then(end),
-      );
-      return () => undefined;
-    });
+    const flushed = Promise.all([this.flush(), this.#transactions?.flush()]);
+    await this.#closeDeadline.wait(flushed.then(() => this.#sender.finish()));
     this.#shutDown(closed);
     this.#onClosed();
   }
@@ -419,6 +422,7 @@ export class Producer implements AsyncDisposable {
   }
 
   #validate(record: ProducerRecord, signal: AbortSignal | undefined): void {
+    this.#context.runtime.checkTimers?.();
     if (signal?.aborted === true) throw abortError(signal);
     const error = this.#closeReason ?? findRecordError(record);
     if (error !== undefined) throw error;

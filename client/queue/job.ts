@@ -1,8 +1,15 @@
 /** Jobs: the records of a queue, as the application sees them. */
+
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { describeError } from '../errors.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
-import { rejectUnknownOptions, validateCount, validateOptions } from '../validation.ts';
+import {
+  rejectUnknownOptions,
+  validateCount,
+  validateOptions,
+  withDurations,
+} from '../validation.ts';
 import type { Acquisition } from './acquisition.ts';
 
 /** A record from a queue, with the methods that settle it. */
@@ -34,10 +41,10 @@ export interface JobControls {
 /** Options for {@link JobControls.retry}. */
 export interface JobRetryOptions {
   /**
-   * How long to wait before the next attempt, in milliseconds.
+   * How long to wait before the next attempt.
    * @defaultValue the queue's backoff
    */
-  readonly afterMs?: number;
+  readonly afterMs?: Duration;
   /** A text or an error, for the dead letter if this was the last attempt. */
   readonly reason?: unknown;
 }
@@ -57,7 +64,7 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
     ack: () => acquisition.settle({ type: 'accept' }),
     reject: (reason) => acquisition.settle({ type: 'reject', reason: formatReason(reason) }),
     async retry(options = {}) {
-      const { afterMs, reason } = validateOptions(options, 'retry');
+      const { afterMs, reason } = withDurations(validateOptions(options, 'retry'));
       rejectUnknownOptions(options, { afterMs, reason }, 'retry');
       const delayMs =
         afterMs === undefined ? undefined : validateCount(Math.ceil(afterMs), 0, 'afterMs');

@@ -1,5 +1,8 @@
 /** The typed options of a queue, and their translation to the settings that brokers store. */
+
 import type { QueueSettingName } from '../../proto/model/queue-settings.ts';
+import type { Duration } from '../../proto/model/units.ts';
+import { encodeSetting } from '../../proto/model/units.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
 import { rejectUnknownOptions, validateList, validateOptions } from '../validation.ts';
 
@@ -24,19 +27,19 @@ export interface QueueConfig {
    * How long the jobs of a crashed worker stay locked, in milliseconds. Live workers renew their locks.
    * @defaultValue 30000
    */
-  readonly lockMs?: number | undefined;
+  readonly lockMs?: Duration | undefined;
   /** The wait before a retry, which doubles with each attempt. */
   readonly backoff?: {
     /**
      * The first wait, in milliseconds.
      * @defaultValue 1000
      */
-    readonly minMs?: number | undefined;
+    readonly minMs?: Duration | undefined;
     /**
      * The longest wait, in milliseconds.
      * @defaultValue 60000
      */
-    readonly maxMs?: number | undefined;
+    readonly maxMs?: Duration | undefined;
   };
   /**
    * Whether jobs wait for their {@link ProducerRecord.deliverAt}.
@@ -106,6 +109,6 @@ export function toSettingChanges(options: QueueConfig): {
     ...Object.entries(validateOptions(config, 'config')),
     ...Object.entries(named),
   ])
-    if (value !== undefined) set.set(name, String(value));
+    if (value !== undefined) set.set(name, encodeSetting(name, value));
   return { set, reset: Object.keys(config).filter((name) => !set.has(name)) };
 }

@@ -1,8 +1,11 @@
 /** The public API of a queue worker: handlers, iteration and shutdown. */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { Duration } from '../../proto/model/units.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
+import { CloseDeadline, type CloseOptions } from '../closing.ts';
 import { isRetriable } from '../errors.ts';
 import { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
@@ -14,6 +17,7 @@ import {
   validateCount,
   validateList,
   validateOptions,
+  withDurations,
 } from '../validation.ts';
 import { interruptible } from '../waiting.ts';
 import type { Verdict } from './acknowledger.ts';
@@ -43,12 +47,12 @@ export interface QueueWorkerOptions<T extends string | Topic = string> {
    * How long a job may stay unsettled, in milliseconds. Then its signal aborts and the attempt fails.
    * @defaultValue 1800000 (30 minutes)
    */
-  readonly jobTimeoutMs?: number;
+  readonly jobTimeoutMs?: Duration;
   /**
-   * How long {@link QueueWorker.close} waits for jobs in progress, in milliseconds.
-   * @defaultValue 30000
+   * How long {@link QueueWorker.close} waits for jobs in progress.
+   * @defaultValue 20000
    */
-  readonly closeTimeoutMs?: number;
+  readonly closeTimeoutMs?: Duration;
   /** Closes the worker. Its run or loop then fails with `CANCELLED`. */
   readonly signal?: AbortSignal;
 }
@@ -77,7 +81,6 @@ const leaveGraceMs = 3_000;
 export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>, AsyncDisposable {
   readonly #context: WorkerContext;
   readonly #topics: ReadonlyMap<string, string | Topic> | undefined;
-  readonly #closeTimeoutMs: number;
   readonly #signal: AbortSignal | undefined;
   readonly #onClosed: () => void;
   readonly #held: HeldRecords;
@@ -87,6 +90,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   readonly #closed = new AbortController();
   #membership: Promise<void> | undefined;
   #handlers: Promise<unknown> | undefined;
+  readonly #closeDeadline: CloseDeadline;
   #closing: Promise<void> | undefined;
   #failure: { readonly error: unknown } | undefined;
 
@@ -106,9 +110,9 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
       fail: (error) => this.#fail(error),
     };
     this.#topics = settings.topics;
-    this.#closeTimeoutMs = settings.closeTimeoutMs;
     this.#signal = options.signal;
     this.#onClosed = onClosed;
+    this.#closeDeadline = new CloseDeadline(context.runtime.clock, settings.closeTimeoutMs);
     this.#held = new HeldRecords(this.#context, settings, () => this.#receiver.receiveSoon());
     this.#receiver = new Receiver(this.#context, this.#held);
     this.#guard = new EventLoopGuard(context.runtime.clock);
@@ -163,7 +167,8 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
    * go back without losing an attempt. After `closeTimeoutMs`, the remaining jobs are aborted and
    * retried. Do not await this in a handler, or in a loop that has unsettled jobs.
    */
-  close(): Promise<void> {
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#closeDeadline.limit(options);
     this.#closing ??= this.#close();
     return this.#closing;
   }
@@ -308,7 +313,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
     const drained = Promise.all([this.#handlers, this.#receiver.drain()]).then(() =>
       this.#held.drain(),
     );
-    await Promise.race([drained, timeout(this.#closeTimeoutMs)]);
+    await this.#closeDeadline.wait(drained);
     await Promise.race([this.#membership, timeout(leaveGraceMs)]);
     this.#closed.abort();
     this.#held.close();
@@ -333,9 +338,9 @@ function workerSettings(queue: string, options: QueueWorkerOptions<string | Topi
     topics,
     prefetch = 0,
     jobTimeoutMs = 1_800_000,
-    closeTimeoutMs = 30_000,
+    closeTimeoutMs = 20_000,
     signal,
-  } = validateOptions(options, 'queue');
+  } = withDurations(validateOptions(options, 'queue'));
   rejectUnknownOptions(
     options,
     { topics, prefetch, jobTimeoutMs, closeTimeoutMs, signal },

@@ -1,6 +1,7 @@
 /**
  * The reader's public API: resolves each partition's range, then iterates what `Fetcher` buffers.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
@@ -10,6 +11,7 @@ import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
+import { rethrowAtCaller } from '../errors.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import { awaitTopic, topicLookupTimeoutMs } from '../metadata/topic-lookup.ts';
 import type { Session } from '../session.ts';
@@ -173,7 +175,7 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
           .find(({ partition }) => String(partition) === error.details['partition'])
           ?.forgetLostPosition(this.#session, error);
       this.#catchUp.fail(error);
-      throw caught;
+      rethrowAtCaller(caught);
     } finally {
       await this.close();
     }

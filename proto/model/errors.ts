@@ -108,6 +108,10 @@ export const errorTable = {
     'INVALID_ARGUMENT',
     'A key or value does not match the schema or codec that the client applies.',
   ),
+  HANDLER_FAILED: permanent(
+    'ABORTED',
+    'The handler of a transform failed on the record named in the details. Its error is the cause.',
+  ),
   INVALID_TIMESTAMP: permanent(
     'INVALID_ARGUMENT',
     'A record timestamp is invalid or outside the limits of its topic, by default an hour in the future.',

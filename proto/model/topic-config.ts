@@ -1,4 +1,5 @@
 /** Topic settings as typed objects, and their conversion to and from the strings that brokers store. */
+
 import { maxInt64, parseSetting } from './setting.ts';
 import type { InheritableSettingName } from './topic-defaults.ts';
 import {
@@ -7,6 +8,7 @@ import {
   type TopicSettingValue,
   type topicSettings,
 } from './topic-settings.ts';
+import { encodeSetting, type QuantityFor } from './units.ts';
 
 /** Adds the other spellings of a value, so that `2` and `'2'` are interchangeable. */
 type SettingInput<Value> = Value extends number
@@ -18,11 +20,14 @@ type SettingInput<Value> = Value extends number
       : Value;
 
 /**
- * Topic settings to apply, such as `{ 'retention.ms': 60_000, 'cleanup.policy': 'compact' }`. Numbers
+ * Topic settings to apply, such as `{ 'retention.ms': '7d', 'cleanup.policy': 'compact' }`. Numbers
  * and booleans may also be strings, and `undefined` stands for the default. Brokers check the ranges.
  */
 export type TopicConfig = {
-  readonly [Name in TopicSettingName]?: SettingInput<TopicSettingValue<Name>> | undefined;
+  readonly [Name in TopicSettingName]?:
+    | SettingInput<TopicSettingValue<Name>>
+    | QuantityFor<Name>
+    | undefined;
 };
 
 /** Cluster-wide defaults for topics. `undefined` stands for the built-in default. */
@@ -50,7 +55,7 @@ export function encodeTopicConfig(config: TopicConfig): Map<string, string> {
   return new Map(
     given.map(([name, value]) => [
       name,
-      value === Number.MAX_SAFE_INTEGER ? maxInt64 : String(value),
+      value === Number.MAX_SAFE_INTEGER ? maxInt64 : encodeSetting(name, value),
     ]),
   );
 }

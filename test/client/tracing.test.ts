@@ -39,9 +39,9 @@ describe('tracing', () => {
     const spans = startSdk();
     const hw = await connectWithTopics(['jobs']);
     await hw.admin.createQueue({ name: 'mail', topics: ['jobs'] });
-    await hw.producer().send({ topic: 'jobs', value: 'x', deliverAt: 1 });
+    await hw.producer().send({ topic: 'jobs', value: 'x', deliverAt: Date.UTC(2020, 0) });
     for await (const job of hw.queue('mail')) {
-      expect(String(job.header('highwater.deliver-at'))).toBe('1');
+      expect(String(job.header('highwater.deliver-at'))).toBe('1577836800000');
       await job.retry({ afterMs: 0 });
       break;
     }

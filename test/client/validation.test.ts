@@ -73,7 +73,7 @@ describe('client argument validation', () => {
   it('rejects invalid producer options and a missing record', async () => {
     const hw = await connected();
     expect(() => hw.producer({ compression: untyped('lzma') })).toThrow(/^compression "lzma": /);
-    expect(() => hw.producer({ probeAfterMs: untyped('5') })).toThrow(/^probeAfterMs 5: /);
+    expect(() => hw.producer({ probeAfterMs: untyped('5') })).toThrow(/^probeAfterMs "5": /);
     const error = await rejection(hw.producer().send(untyped(undefined)));
     expect(error).toMatchObject({ code: 'INVALID_REQUEST', outcome: 'not-written' });
   });

@@ -1,5 +1,10 @@
-/** The system clock. */
+/**
+ * The system clock. It avoids the global timers: one that a test had faked for a moment would never
+ * fire, which would end a chain of heartbeats for good.
+ */
 
+import { performance } from 'node:perf_hooks';
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { bindActivity } from '../activity.ts';
 import type { Clock, Timer } from '../clock.ts';
 

@@ -65,7 +65,8 @@ describe('topic settings', () => {
     expectTypeOf<'retention.ms' | 'compression.type'>().toExtend<keyof TopicConfig>();
     expectTypeOf<'retention.msec'>().not.toExtend<keyof TopicConfig>();
     expectTypeOf<1 | 1n | '-1' | undefined>().toExtend<TopicConfig['retention.ms']>();
-    expectTypeOf<'7d'>().not.toExtend<TopicConfig['retention.ms']>();
+    expectTypeOf<'7d' | '1h30m' | '250ms'>().toExtend<TopicConfig['retention.ms']>();
+    expectTypeOf<'a week'>().not.toExtend<TopicConfig['retention.ms']>();
     expectTypeOf<'compacted'>().not.toExtend<TopicConfig['cleanup.policy']>();
     expectTypeOf<'all'>().not.toExtend<TopicConfig['semi.sync.replicas']>();
     expectTypeOf<TopicConfig['preallocate']>().toEqualTypeOf<boolean | `${boolean}` | undefined>();

@@ -364,7 +364,7 @@ describe('dead-letter error details', () => {
     const error = await cluster.run(rejection(running));
     expect(error.code).toBe('UNKNOWN_TOPIC');
     expect(error.message).toBe(
-      'could not write to dead-letter topic "failed"; the record had failed with Error: cannot be done',
+      'could not write to dead-letter topic "failed"; the record had failed with Error: cannot be done (offset 0 of orders/0)',
     );
   });
 });
@@ -407,6 +407,7 @@ describe('handler retries', () => {
     expect(cluster.commits).toEqual([]);
     expect(cluster.warnings).toEqual([
       expect.stringMatching(/HANDLER_FAILING.*offset 0 of orders\/0.*Error: attempt/),
+      expect.stringMatching(/^HIGHWATER_HANDLER_FAILED: .* at offset 0 of orders\/0/),
     ]);
   });
 

@@ -221,7 +221,7 @@ describe('Consumer.run', () => {
   });
 
   it.each([
-    [{ concurrency: 16 }, /concurrency: expected an object, not 16/],
+    [{ concurrency: 'many' }, /concurrency: expected an object, not "many"/],
     [{ concurrency: { perKey: 16 } }, /unknown option "perKey"/],
     [{ deadletter: { topic: 'failed' } }, /unknown option "deadletter"; expected deadLetter/],
     [{ deadLetter: { topic: undefined } }, /deadLetter.topic undefined/],

@@ -13,8 +13,7 @@ function createWaiters(records: string, notified: string[]): BatchWaiters {
   });
   for (let index = 0; index < records.length; index++) {
     const name = records.charAt(index);
-    if (name === '.')
-      waiters.addRecord(index, { resolve() {}, reject: () => void notified.push('.') });
+    if (name === '.') waiters.addRecord(index, { resolve: () => void notified.push('.') });
     else if (name !== records[index - 1]) waiters.addGroup(index, createGroup(name));
   }
   return waiters;

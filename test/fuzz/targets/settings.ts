@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { parsePosition } from '../../../client/cli/arguments.ts';
 import { parseProfiles } from '../../../client/cli/profiles.ts';
-import { parseQuantity } from '../../../client/cli/units.ts';
 import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import {
   effectiveSemiSyncReplicas,
   readTopicSettings,
   validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
+import { parseQuantity } from '../../../proto/model/units.ts';
 import type { FuzzTarget } from '../runner.ts';
 
 /** Node and topic settings. Input: one tab-separated name and value per line. */

@@ -1,0 +1,107 @@
+/** The options that `Consumer.run` and `Consumer.transform` share, and their validation. */
+import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
+import type { Duration } from '../../proto/model/units.ts';
+import {
+  formatValue,
+  type InMs,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateCount,
+  validateOptions,
+  withDurations,
+} from '../validation.ts';
+
+/** Options for {@link Consumer.run}. */
+export interface RunOptions {
+  /**
+   * `byKey` is the number of handlers that may run at once, capped at 10,000. Records with the same
+   * key are still handled in order. Handlers run at most 20,000 offsets ahead of a partition's
+   * oldest unfinished record. A number means the same as `{ byKey: number }`.
+   * @defaultValue one record at a time
+   */
+  readonly concurrency?: number | { readonly byKey: number };
+  /**
+   * Retries a failed handler, unless its error has `retriable: false`, like {@link NonRetriableError}.
+   * @defaultValue no retries
+   */
+  readonly retry?: RetryOptions;
+  /**
+   * Sends a record that has failed its last attempt to a dead-letter topic, and continues.
+   * @defaultValue the record's error ends the run
+   */
+  readonly deadLetter?: DeadLetterOptions;
+}
+
+/**
+ * How {@link Consumer.run} retries a failed handler. The delay doubles with each retry, and jitter
+ * shortens it by up to half.
+ */
+export interface RetryOptions {
+  /**
+   * How many times to retry after the first attempt. May be `Infinity`.
+   * @defaultValue 5
+   */
+  readonly retries?: number;
+  /**
+   * The delay before the first retry.
+   * @defaultValue 100
+   */
+  readonly initialDelayMs?: Duration;
+  /**
+   * The longest delay.
+   * @defaultValue 30000, or `initialDelayMs` if that is longer
+   */
+  readonly maxDelayMs?: Duration;
+}
+
+/** Where {@link Consumer.run} sends records that have failed their last attempt. */
+export interface DeadLetterOptions {
+  /**
+   * An existing topic that receives a copy of each failed record. Headers prefixed
+   * `highwater.dead-letter.` describe its origin and the error.
+   */
+  readonly topic: string;
+}
+
+export const runOptionNames = { concurrency: true, retry: true, deadLetter: true };
+const maxConcurrency = 10_000;
+
+export function concurrencyOf({ concurrency = { byKey: 1 } }: RunOptions): number {
+  if (typeof concurrency === 'number')
+    return Math.min(maxConcurrency, validateCount(concurrency, 1, 'concurrency'));
+  const { byKey = 1 } = validateOptions<{ byKey?: number }>(concurrency, 'concurrency');
+  rejectUnknownOptions(concurrency, { byKey }, 'concurrency');
+  return Math.min(maxConcurrency, validateCount(byKey, 1, 'concurrency.byKey'));
+}
+
+export function deadLetterTopicOf({ deadLetter }: RunOptions): string | undefined {
+  if (deadLetter === undefined) return undefined;
+  const { topic } = validateOptions(deadLetter, 'deadLetter');
+  rejectUnknownOptions(deadLetter, { topic: true }, 'deadLetter');
+  if (typeof topic === 'object')
+    throw invalidRequest('deadLetter.topic: expected a string; for a typed topic, pass its name');
+  if (typeof topic !== 'string' || !isTopicName(topic))
+    throw invalidRequest(`deadLetter.topic ${formatValue(topic)}: expected ${topicNameExpected}`);
+  return topic;
+}
+
+/** Validates the options and applies the defaults. */
+export function retrySettings(
+  options: RetryOptions = { retries: 0 },
+): InMs<Required<RetryOptions>> {
+  const {
+    retries = 5,
+    initialDelayMs = 100,
+    maxDelayMs = Math.max(30_000, initialDelayMs),
+  } = withDurations(validateOptions(options, 'retry'));
+  const settings = { retries, initialDelayMs, maxDelayMs };
+  rejectUnknownOptions(options, settings, 'retry');
+  if (retries !== Number.POSITIVE_INFINITY) validateCount(retries, 0, 'retry.retries');
+  validateCount(initialDelayMs, 1, 'retry.initialDelayMs');
+  validateCount(maxDelayMs, 1, 'retry.maxDelayMs');
+  if (options.initialDelayMs !== undefined && maxDelayMs < initialDelayMs)
+    throw invalidRequest(
+      `retry.maxDelayMs ${maxDelayMs}: expected at least initialDelayMs (${initialDelayMs})`,
+    );
+  return settings;
+}
