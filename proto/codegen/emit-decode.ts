@@ -94,9 +94,7 @@ function decodeField(field: Field): string {
     `checkListLimit(${count}, '${field.name}'${max === undefined ? '' : `, ${max}`})`;
   if (field instanceof MapField) return decodeMap(field, field.keyType, check(`${variable}.size`));
   if (field.repeated) {
-    const isName = field.type === 'string' && parseAnnotations(field).brand === undefined;
-    const value = isName ? `countLongName(${readValue(field)})` : readValue(field);
-    const push = `${check(`${variable}.length`)}; ${variable}.push(${value});`;
+    const push = `${check(`${variable}.length`)}; ${variable}.push(${readValue(field)});`;
     if (!isPackable(field)) return `        case ${fieldTag(field)}: ${push} break;`;
     return [
       `        case ${((field.id << 3) | 2) >>> 0}: { const stop = beginPacked(reader); while (reader.pos < stop) { ${push} } checkEnd(reader, stop); break; }`,
@@ -112,7 +110,7 @@ function decodeField(field: Field): string {
 function decodeMap(field: Field, keyType: string, check: string): string {
   const variable = `${camelCase(field.name)}_`;
   const defaultKey = keyType === 'string' ? `''` : '0';
-  const key = keyType === 'string' ? 'countLongName(key)' : 'key';
+  const readKey = keyType === 'string' ? readName(field) : `reader.${keyType}()`;
   const defaultValue =
     field.resolvedType === null
       ? initialScalar(field)
@@ -122,11 +120,11 @@ function decodeMap(field: Field, keyType: string, check: string): string {
     `          ${check}; const stop = beginNested(reader); let key: ${scalarType(keyType)} = ${defaultKey}; let value: ${elementType(field)} | undefined;`,
     '          while (reader.pos < stop) {',
     '            const inner = reader.tag();',
-    `            if (inner === ${(1 << 3) | wireType(keyType)}) key = countValue(reader.${keyType}());`,
+    `            if (inner === ${(1 << 3) | wireType(keyType)}) key = countValue(${readKey});`,
     `            else if (inner === ${(2 << 3) | valueWireType(field)}) value = ${readValue(field)};`,
     '            else reader.skipType(inner & 7, 0, inner >>> 3);',
     '          }',
-    `          checkEnd(reader, stop); ${variable}.set(${key}, value ?? ${defaultValue}); break;`,
+    `          checkEnd(reader, stop); ${variable}.set(key, value ?? ${defaultValue}); break;`,
     '        }',
   ].join('\n');
 }
@@ -159,9 +157,17 @@ function readScalar(field: Field): string {
     return `${field.resolvedType.name}.fromWire(reader.int32())`;
   if (parseAnnotations(field).isBigint) return 'readBigint(reader)';
   let read = `reader.${field.type}()`;
+  const isText = parseAnnotations(field).isText || field instanceof MapField;
+  if (field.type === 'string' && !isText) read = readName(field);
   if (isVarint64(field.type)) read = `readVarint64(reader, '${field.type}', '${field.name}')`;
   if (otherInt64Types.has(field.type)) read = `toSafeInteger(${read}, '${field.name}')`;
   if (field.type === 'bytes') read = `asBuffer(${read})`;
   const brand = parseAnnotations(field).brand;
   return brand === undefined ? read : `applyBrand(make${brand}, ${read}, '${field.name}')`;
+}
+
+/** Only the messages of the public package can be part of a client's request. */
+function readName(field: Field): string {
+  const isPublic = field.fullName.startsWith('.highwater.v1.');
+  return isPublic ? `readName(reader, '${field.name}')` : 'reader.string()';
 }

@@ -7,6 +7,8 @@ import protobuf from 'protobufjs/minimal.js';
 import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
+import { nameLengthError } from '../model/request-names.ts';
+import type { RpcCodec } from '../runtime/rpc.ts';
 
 export const { Reader } = protobuf;
 export type Reader = protobuf.Reader;
@@ -29,7 +31,22 @@ export type Writer = protobuf.Writer;
 // each list separately would not be enough.
 let messagesRead = 0;
 let valuesRead = 0;
-let longNamesRead = 0;
+let isClientRequest = false;
+
+/** Returns a codec that also applies the limits that only the requests of clients have. */
+export function withRequestLimits<Request>(codec: RpcCodec<Request>): RpcCodec<Request> {
+  return {
+    ...codec,
+    decode(bytes) {
+      isClientRequest = true;
+      try {
+        return codec.decode(bytes);
+      } finally {
+        isClientRequest = false;
+      }
+    },
+  };
+}
 
 /** Runs a top-level decode with fresh limits, and converts any failure to INVALID_REQUEST. */
 export function decodeMessage<Message>(
@@ -40,7 +57,6 @@ export function decodeMessage<Message>(
   try {
     messagesRead = 0;
     valuesRead = 0;
-    longNamesRead = 0;
     return decode(Reader.create(bytes));
   } catch (caught) {
     if (caught instanceof HighwaterError) throw caught;
@@ -140,16 +156,12 @@ export function countValue<Value>(value: Value): Value {
   return value;
 }
 
-/** V8 hashes longer strings by length alone, so building a Set of a thousand takes seconds. */
-const maxHashedLength = 16_383;
-
-/** Guards against hash flooding by limiting very long list strings and map keys. Returns `name`. */
-export function countLongName(name: string): string {
-  if (name.length > maxHashedLength) longNamesRead += 1;
-  if (longNamesRead <= limits.maxMessageLongNames) return name;
-  throw new RangeError(
-    `the message has more than ${limits.maxMessageLongNames} names of more than ${maxHashedLength} characters`,
-  );
+/** Reads a public string that is not annotated `@text`. In a client's request, it must be short. */
+export function readName(reader: Reader, field: string): string {
+  const name = reader.string();
+  const error = isClientRequest ? nameLengthError(field, name) : undefined;
+  if (error !== undefined) throw error;
+  return name;
 }
 
 /** Rejects an unknown value of a closed enum, where the default could weaken a guarantee. */

@@ -44,11 +44,13 @@ export const brands: Readonly<Record<string, 'ids' | 'offset'>> = {
   ProducerEpoch: 'offset',
 };
 
-/** The annotations in a field's comment: `@Brand`, `@bigint`, `@max(N)` and `@parts`. */
+/** The annotations in a field's comment: `@Brand`, `@bigint`, `@max(N)`, `@parts` and `@text`. */
 interface FieldAnnotations {
   readonly brand: string | undefined;
   readonly max: number | undefined;
   readonly isParts: boolean;
+  /** A string that may be longer than a name in a request. Its handler must bound it. */
+  readonly isText: boolean;
   /** A singular uint64 that needs all 64 bits. */
   readonly isBigint: boolean;
   /** The comment without its annotations. */
@@ -60,19 +62,21 @@ export function parseAnnotations(field: Field): FieldAnnotations {
   let brand: string | undefined;
   let max: number | undefined;
   let isParts = false;
+  let isText = false;
   let isBigint = false;
   for (const [, word, argument] of comment.matchAll(/@(\w+)(?:\((\d+)\))?/g)) {
     if (word === 'max') max = Number(argument);
     else if (word === 'parts') isParts = true;
+    else if (word === 'text') isText = true;
     else if (word === 'bigint' && field.type === 'uint64' && !field.repeated) isBigint = true;
     else if (word !== undefined && Object.hasOwn(brands, word)) brand = word;
     else
       throw new Error(
-        `${field.fullName}: unknown annotation @${word}; expected @max(N), @parts or a brand name`,
+        `${field.fullName}: unknown annotation @${word}; expected @max(N), @parts, @text or a brand name`,
       );
   }
   const prose = comment.replace(/\s*@\w+(\(\d+\))?/g, '').trim();
-  return { brand, max, isParts, isBigint, prose: prose === '' ? undefined : prose };
+  return { brand, max, isParts, isText, isBigint, prose: prose === '' ? undefined : prose };
 }
 
 /** A message's fields, grouped by how they are encoded. */

@@ -1,5 +1,6 @@
 /** Reads and writes the primitive types of Kafka's protocol. All integers are big-endian. */
 import { HighwaterError } from '../model/errors.ts';
+import { nameLengthError } from '../model/request-names.ts';
 import { createView } from '../records/byte-view.ts';
 
 /**
@@ -31,6 +32,7 @@ export class MessageReader {
   #position = 0;
   #elementCount = 0;
   #longStringCount = 0;
+  #refusal: HighwaterError | undefined;
 
   constructor(bytes: Buffer, maxElements = maxMessageElements) {
     this.bytes = bytes;
@@ -44,6 +46,14 @@ export class MessageReader {
   /** The number of array elements and tagged fields so far, which approximates the heap used. */
   get elementCount(): number {
     return this.#elementCount;
+  }
+
+  /**
+   * Why the message must not be served as a request, although it is well formed. Decoding goes on,
+   * because an error response has to list the items of the request.
+   */
+  get refusal(): HighwaterError | undefined {
+    return this.#refusal;
   }
 
   /** Consumes `length` bytes and returns the position of the first. */
@@ -95,6 +105,13 @@ export class MessageReader {
       );
     const start = this.advance(length);
     return this.bytes.toString(encoding, start, start + length);
+  }
+
+  /** Reads a string, and sets `refusal` if it is too long for a name. */
+  name(length: number, field: string): string {
+    const name = this.text(length, 'utf8');
+    this.#refusal ??= nameLengthError(field, name);
+    return name;
   }
 
   /** The next bytes, uncopied. The view retains the whole frame. */

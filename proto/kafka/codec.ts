@@ -100,6 +100,13 @@ const stringBody: Body<string> = {
   write: (writer, value, length) => writer.text(value, length, 'utf8'),
 };
 
+function nameBody(field: string): Body<string> {
+  return {
+    ...stringBody,
+    read: (reader, length) => reader.name(checkStringLength(length), field),
+  };
+}
+
 const bytesBody: Body<Uint8Array> = {
   lengthOf: (value) => value.length,
   read: (reader, length) => copyUnpooled(reader.view(length)),
@@ -164,18 +171,26 @@ function nullableStruct(codec: Codec<Struct>): Codec<Struct | null> {
   };
 }
 
-function compileField({ type, nullableFrom }: FieldSpec, format: Format): Codec {
+function compileField(name: string, { type, nullableFrom }: FieldSpec, format: Format): Codec {
   const isNullable = format.version >= nullableFrom;
   const prefix = format.isFlexible ? compactLength : int32Codec;
   switch (type.kind) {
     case 'string':
-      return lengthPrefixed(format.isFlexible ? compactLength : int16Codec, stringBody, isNullable);
+      return lengthPrefixed(
+        format.isFlexible ? compactLength : int16Codec,
+        type.isText ? stringBody : nameBody(name),
+        isNullable,
+      );
     case 'bytes':
       return lengthPrefixed(prefix, bytesBody, isNullable);
     case 'records':
       return recordsCodec(prefix);
     case 'array':
-      return lengthPrefixed(prefix, arrayBody(compileField(type.element, format)), isNullable);
+      return lengthPrefixed(
+        prefix,
+        arrayBody(compileField(name, type.element, format)),
+        isNullable,
+      );
     case 'struct': {
       const codec = compileStruct(type.fields, format);
       return isNullable ? nullableStruct(codec) : codec;
@@ -197,7 +212,7 @@ export function compileStruct(fields: Fields, format: Format): Codec<Struct> {
     .filter(
       ([, { spec }]) => spec.minVersion <= format.version && format.version <= spec.maxVersion,
     )
-    .map(([name, { spec }]): Member => ({ name, spec, codec: compileField(spec, format) }));
+    .map(([name, { spec }]): Member => ({ name, spec, codec: compileField(name, spec, format) }));
   const untagged = members.filter(({ spec }) => spec.tag === undefined);
   const tagged = new Map<number, Member>();
   for (const member of members)

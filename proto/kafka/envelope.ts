@@ -14,14 +14,14 @@ import {
   type KafkaApi,
   type RequestOf,
   type ResponseOf,
-  string,
+  text,
 } from './schema.ts';
 
 const requestHeader = {
   apiKey: int16,
   version: int16,
   correlationId: int32,
-  clientId: string.nullable(),
+  clientId: text.nullable(),
 };
 
 export type RequestHeader = Decoded<typeof requestHeader>;

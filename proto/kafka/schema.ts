@@ -22,7 +22,8 @@ export type ScalarKind =
 
 export type FieldType =
   | { readonly kind: ScalarKind }
-  | { readonly kind: 'string' | 'bytes' | 'records' }
+  | { readonly kind: 'string'; readonly isText?: boolean }
+  | { readonly kind: 'bytes' | 'records' }
   | { readonly kind: 'array'; readonly element: FieldSpec }
   | { readonly kind: 'struct'; readonly fields: Fields };
 
@@ -116,7 +117,10 @@ export const int64 = field<number>({ kind: 'int64' }, 0);
 export const float64 = field<number>({ kind: 'float64' }, 0);
 /** A lower-case UUID with hyphens. */
 export const uuid = field<string>({ kind: 'uuid' }, zeroUuid);
+/** In a request, a name: the broker refuses the request if it exceeds `maxRequestNameLength`. */
 export const string = field<string>({ kind: 'string' }, '');
+/** A string in a request that may be longer than a name. Its handler must bound it. */
+export const text = field<string>({ kind: 'string', isText: true }, '');
 /** Opaque bytes. They are decoded as a copy, which can be kept without retaining the frame. */
 export const bytes = field<Buffer, Uint8Array>({ kind: 'bytes' }, Buffer.alloc(0));
 /**

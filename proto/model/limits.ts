@@ -224,10 +224,11 @@ export const limits = {
    */
   maxMessageValues: 2_000_000,
   /**
-   * List strings and map keys in one decoded message that are too long for V8 to hash by content.
-   * More fails with INVALID_REQUEST.
+   * Characters of a name in a client's request, which is any string that its schema does not mark as
+   * text. It is checked while decoding, because names are hashed, authorized and logged, often once
+   * per partition. Most kinds of name have a lower limit, with an error code of their own.
    */
-  maxMessageLongNames: 16,
+  maxRequestNameLength: 1_024,
   maxNodeId: 2_147_483_647,
   /** The longest DNS name, so that any host name can name a machine. */
   maxMachineNameLength: 253,

@@ -34,8 +34,6 @@ interface ActiveQuery {
   hasReportedCaughtUp: boolean;
 }
 
-/** Far above any real kind or subject. The filter stays in memory for the life of the stream. */
-const maxFilterLength = 1_024;
 const pollIntervalMs = 200;
 /** After this long without a page, the stream fails so that the client can try another broker. */
 const controllerTimeoutMs = 10_000;
@@ -54,11 +52,6 @@ export class EventSession implements StreamSession<EventSubscription> {
   }
 
   onRequest(request: EventSubscription): void {
-    const length = Math.max(request.kind.length, request.subject.length);
-    if (length > maxFilterLength) {
-      const message = `the event kind or subject filter has ${length} characters; expected at most ${maxFilterLength}`;
-      throw new HighwaterError('INVALID_REQUEST', message);
-    }
     const isFirst = this.#query === undefined;
     const cursor = this.#options.controller.readEvents(request);
     this.#query = { cursor, follow: request.follow, hasReportedCaughtUp: false };

@@ -263,12 +263,14 @@ export class GroupApi {
     const { coordinator, metadata } = this.#options;
     this.#authorize(context, 'describe', group);
     const shard = coordinator.shardFor(group);
+    const isVisible = (topic: string) => this.#options.admission.maySeeTopic(context, topic);
+    // All the work precedes the wait for the commit, which can end for many groups in one tick.
     const roster = await shard.read(
       group,
-      (state) => state && groupRoster(shard, state, metadata.image),
+      (state) => state && restrictRoster(groupRoster(shard, state, metadata.image), isVisible),
     );
     if (roster === undefined || roster.type === 'share') throw unknownGroup(group);
-    return restrictRoster(roster, (topic) => this.#options.admission.maySeeTopic(context, topic));
+    return roster;
   }
 
   async describe(context: RequestContext, group: string): Promise<GroupDescription> {

@@ -5,6 +5,7 @@ import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId, TopicRef } from '../../../proto/model/ids.ts';
+import { limits } from '../../../proto/model/limits.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
@@ -170,6 +171,8 @@ export class RoutingApi {
 
   #lookUp(context: RequestContext, ref: TopicRef): TopicLookup {
     const { metadata, admission } = this.#options;
+    if (ref.topic.length > limits.maxRequestNameLength)
+      return { ref, failure: createFailure('INVALID_TOPIC') };
     const topic = lookUpTopic(metadata.image, ref);
     if (topic === undefined && ref.topicId !== noTopicId)
       return { ref, failure: createFailure('UNKNOWN_TOPIC') };

@@ -1,3 +1,4 @@
+import { withRequestLimits } from '../../../proto/codegen/runtime.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { checkCallTarget } from '../../../proto/rpc/call-target.ts';
 import { attributeActivity } from '../../../proto/runtime/activity.ts';
@@ -42,7 +43,8 @@ export class MethodRouter {
     handle: (context: RequestContext, request: Request) => Promise<NoInfer<Response>>,
   ): void {
     const name = methodLabel(method);
-    this.#registry.unary(method, (request, call) =>
+    const limited = { ...method, request: withRequestLimits(method.request) };
+    this.#registry.unary(limited, (request, call) =>
       this.#admission.serve(name, this.#accept(call), (context) => handle(context, request)),
     );
   }
@@ -51,7 +53,8 @@ export class MethodRouter {
     method: StreamMethod<WireRequest, WireResponse>,
     binding: StreamBinding<WireRequest, NoInfer<WireResponse>, Request, Response>,
   ): void {
-    this.#registry.stream(method, (stream, call) => {
+    const limited = { ...method, request: withRequestLimits(method.request) };
+    this.#registry.stream(limited, (stream, call) => {
       const context = this.#admission.admit(this.#accept(call));
       const session = binding.open(context, {
         send: (response, onSent) => stream.send(binding.encode(response), onSent),

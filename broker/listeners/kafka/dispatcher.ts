@@ -45,6 +45,8 @@ interface Call {
   readonly route: Route;
   readonly header: RequestHeader;
   readonly request: RequestOf<KafkaApi>;
+  /** Set if the request exceeds a limit, in which case its handler does not run. */
+  readonly refusal: HighwaterError | undefined;
 }
 
 type Response = ResponseOf<KafkaApi> | undefined;
@@ -93,7 +95,8 @@ export class Dispatcher {
         `a ${route.api.name} request has ${frame.length} bytes, but the limit is ${limits.maxRpcMessageBytes}; split the request`,
       );
     beginActivity(`Kafka/${route.api.name}`);
-    const call = { route, header, request: readRequest(route.api, version, reader) };
+    const request = readRequest(route.api, version, reader);
+    const call = { route, header, request, refusal: reader.refusal };
     const response = route.handler.isPipelined ? this.#runPipelined(call) : this.#runAlone(call);
     return {
       decodedBytes: bytesPerElement * reader.elementCount,
@@ -105,7 +108,7 @@ export class Dispatcher {
   #runPipelined(call: Call): Promise<Response> {
     return this.#admit(call, this.#peer.closed, (context) => {
       try {
-        return Promise.resolve(call.route.handler.handle(context, call.request));
+        return Promise.resolve(handle(call, context));
       } catch (thrown) {
         return Promise.resolve(this.#fail(call, context, thrown));
       }
@@ -130,7 +133,7 @@ export class Dispatcher {
           abort.signal.addEventListener('abort', () =>
             reject(HighwaterError.from(abort.signal.reason)),
           );
-          Promise.resolve(call.route.handler.handle(context, call.request)).then(resolve, reject);
+          Promise.resolve(handle(call, context)).then(resolve, reject);
         });
       } catch (thrown) {
         return closed.aborted ? undefined : this.#fail(call, context, thrown);
@@ -193,6 +196,14 @@ export class Dispatcher {
       context,
     );
   }
+}
+
+function handle(
+  { route, request, refusal }: Call,
+  context: KafkaContext,
+): Response | Promise<Response> {
+  if (refusal !== undefined) throw refusal;
+  return route.handler.handle(context, request);
 }
 
 function bareFrame(message: Buffer): Uint8Array[] {

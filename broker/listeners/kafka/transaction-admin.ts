@@ -8,6 +8,7 @@ import {
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Failure } from '../../../proto/model/failure.ts';
+import { groupBy } from '../../../proto/model/group-by.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { TransactionDetails } from '../../api/transaction/transaction-api.ts';
 import type { TransactionPhase } from '../../coordinator/transaction/core/transaction-state.ts';
@@ -92,11 +93,7 @@ function describedProducers(
     partition: number,
   ) => readonly ProducerDescription[] | Failure | HighwaterError,
 ): ResponseOf<typeof describeProducersApi> {
-  const seen = new Set<string>();
   const describePartition = (name: string, partitionIndex: number) => {
-    const key = `${name}/${partitionIndex}`;
-    if (seen.has(key)) return [];
-    seen.add(key);
     const result = describe(name, partitionIndex);
     if ('code' in result) return { partitionIndex, ...fetchError(result) };
     return {
@@ -109,10 +106,16 @@ function describedProducers(
     };
   };
   return {
-    topics: topics.map(({ name, partitionIndexes }) => ({
-      name,
-      partitions: partitionIndexes.flatMap<object>((index) => describePartition(name, index)),
-    })),
+    topics: Array.from(
+      groupBy(topics, ({ name }) => name),
+      ([name, entries]) => ({
+        name,
+        partitions: Array.from(
+          new Set(entries.flatMap(({ partitionIndexes }) => partitionIndexes)),
+          (index) => describePartition(name, index),
+        ),
+      }),
+    ),
   };
 }
 

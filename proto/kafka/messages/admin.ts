@@ -9,6 +9,7 @@ import {
   int64,
   string,
   struct,
+  text,
   uint16,
   uuid,
 } from '../schema.ts';
@@ -24,7 +25,7 @@ export const createTopicsApi = defineApi({
       numPartitions: int32,
       replicationFactor: int16,
       assignments: array({ partitionIndex: int32, brokerIds: array(int32) }),
-      configs: array({ name: string, value: string.nullable() }),
+      configs: array({ name: string, value: text.nullable() }),
     }),
     timeoutMs: int32.default(60_000),
     validateOnly: bool,
@@ -117,7 +118,7 @@ export const alterConfigsApi = defineApi({
     resources: array({
       resourceType: int8,
       resourceName: string,
-      configs: array({ name: string, value: string.nullable() }),
+      configs: array({ name: string, value: text.nullable() }),
     }),
     validateOnly: bool,
   },
@@ -141,7 +142,7 @@ export const incrementalAlterConfigsApi = defineApi({
     resources: array({
       resourceType: int8,
       resourceName: string,
-      configs: array({ name: string, configOperation: int8, value: string.nullable() }),
+      configs: array({ name: string, configOperation: int8, value: text.nullable() }),
     }),
     validateOnly: bool,
   },

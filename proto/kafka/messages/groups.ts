@@ -10,6 +10,7 @@ import {
   int64,
   string,
   struct,
+  text,
   uuid,
 } from '../schema.ts';
 
@@ -54,7 +55,7 @@ export const joinGroupApi = defineApi({
     groupInstanceId: string.since(5).nullable(),
     protocolType: string,
     protocols: array({ name: string, metadata: bytes }),
-    reason: string.since(8).nullable(),
+    reason: text.since(8).nullable(),
   },
   response: {
     throttleTimeMs: int32.since(2),
@@ -121,7 +122,7 @@ export const leaveGroupApi = defineApi({
     members: array({
       memberId: string,
       groupInstanceId: string.nullable(),
-      reason: string.since(5).nullable(),
+      reason: text.since(5).nullable(),
     }).since(3),
   },
   response: {
@@ -153,7 +154,7 @@ export const offsetCommitApi = defineApi({
         partitionIndex: int32,
         committedOffset: int64,
         committedLeaderEpoch: int32.since(6).default(-1),
-        committedMetadata: string.nullable(),
+        committedMetadata: text.nullable(),
       }),
     }),
   },
@@ -303,7 +304,7 @@ export const consumerGroupHeartbeatApi = defineApi({
     rackId: string.nullable(),
     rebalanceTimeoutMs: int32.default(-1),
     subscribedTopicNames: array(string).nullable(),
-    subscribedTopicRegex: string.since(1).nullable(),
+    subscribedTopicRegex: text.since(1).nullable(),
     serverAssignor: string.nullable(),
     topicPartitions: array({ topicId: uuid, partitions: array(int32) }).nullable(),
   },

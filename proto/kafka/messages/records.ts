@@ -10,6 +10,7 @@ import {
   records,
   string,
   struct,
+  text,
   uuid,
 } from '../schema.ts';
 
@@ -19,7 +20,8 @@ export const metadataApi = defineApi({
   versions: [0, 13],
   flexibleFrom: 9,
   request: {
-    topics: array({ topicId: uuid.since(10), name: string.nullable(10) }).nullable(1),
+    // A producer asks for all its topics at once, so one long name must not fail the others.
+    topics: array({ topicId: uuid.since(10), name: text.nullable(10) }).nullable(1),
     allowAutoTopicCreation: bool.since(4).default(true),
     includeClusterAuthorizedOperations: bool.since(8).until(10),
     includeTopicAuthorizedOperations: bool.since(8),

@@ -1,5 +1,5 @@
 /** The messages of transactions. Versions that only brokers send to each other are left out. */
-import { array, bool, defineApi, int16, int32, int64, string } from '../schema.ts';
+import { array, bool, defineApi, int16, int32, int64, string, text } from '../schema.ts';
 
 export const addPartitionsToTxnApi = defineApi({
   name: 'AddPartitionsToTxn',
@@ -63,7 +63,7 @@ export const txnOffsetCommitApi = defineApi({
         partitionIndex: int32,
         committedOffset: int64,
         committedLeaderEpoch: int32.since(2).default(-1),
-        committedMetadata: string.nullable(),
+        committedMetadata: text.nullable(),
       }),
     }),
   },
@@ -130,7 +130,7 @@ export const listTransactionsApi = defineApi({
     stateFilters: array(string),
     producerIdFilters: array(int64),
     durationFilter: int64.since(1).default(-1),
-    transactionalIdPattern: string.since(2).nullable(),
+    transactionalIdPattern: text.since(2).nullable(),
   },
   response: {
     throttleTimeMs: int32,

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { generate } from '../../../proto/codegen/generate.ts';
-import { Writer } from '../../../proto/codegen/runtime.ts';
+import { Writer, withRequestLimits } from '../../../proto/codegen/runtime.ts';
 import {
   CreateTopicRequest,
   DescribeTopicResponse,
@@ -219,14 +219,15 @@ describe('hash-flooding protection', () => {
       CreateTopicRequest,
       (to, name) => to.uint32(42).fork().uint32(10).string(name).ldelim(),
     ],
-  ])('rejects many very long names in %s', (_, codec, write) => {
-    const decoding = (count: number, length: number) => () => {
+  ])('limits the names in %s, but only in requests', (_, codec, write) => {
+    const encode = (length: number) => {
       const writer = Writer.create();
-      for (let at = 0; at < count; at++) write(writer, String(at).padStart(length, 'x'));
-      codec.decode(writer.finish());
+      write(writer, '€'.repeat(length));
+      return Buffer.from(writer.finish());
     };
-    expect(decoding(100, 16_384)).toThrow(expect.objectContaining({ code: 'INVALID_REQUEST' }));
-    expect(decoding(100, 16_383)).not.toThrow();
-    expect(decoding(limits.maxMessageLongNames, 16_384)).not.toThrow();
+    const limited = withRequestLimits({ encode: () => [], decode: (bytes) => codec.decode(bytes) });
+    expect(() => limited.decode(encode(1_024))).not.toThrow();
+    expect(() => limited.decode(encode(1_025))).toThrow('1025 characters, but the limit is 1024');
+    expect(() => codec.decode(encode(1_025))).not.toThrow();
   });
 });

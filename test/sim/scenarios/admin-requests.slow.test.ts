@@ -213,8 +213,8 @@ describe('an invalid request whose error message exceeds the inter-node message 
     const { time } = world;
     await time.complete(client.admin.createTopic({ name: 't', assignment: [[2]] }), 30_000);
     // Each of these is six characters in JSON.
-    const name = '\u0001'.repeat(200_000);
-    const request = { requestId: '', name: 't', set: new Map([[name, '1']]), reset: [name] };
+    const set = new Map([['retention.ms', '\u0001'.repeat(200_000)]]);
+    const request = { requestId: '', name: 't', set, reset: [] };
     const { connector } = cluster.clientRuntime('own');
     const channel = connector.connect(cluster.addresses[0] ?? '', 'control');
     const response = channel.unary(adminService.alterTopic, request, { timeoutMs: 10_000 });

@@ -1,8 +1,12 @@
 /**
  * The subscriptions and assignments that Kafka's consumers embed in the classic protocol. A newer
  * version only adds fields at the end. Clients may send any bytes, so a decoder returns undefined
- * instead of failing.
+ * instead of failing. It does the same for longer names and lists than any consumer needs.
  */
+import { limits } from '../../../../proto/model/limits.ts';
+
+/** Enough to subscribe to, and own, a full cluster of topics with one partition each. */
+const maxElements = 3 * limits.maxClusterPartitions;
 
 /** The protocol type of groups that use these formats, including Kafka Streams. */
 export const consumerProtocolType = 'consumer';
@@ -87,13 +91,17 @@ class Cursor {
   readonly #bytes: Buffer;
   /** Starts after the version. */
   #at = 2;
+  #elementCount = 0;
+  #hasLongName = false;
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
   }
 
   get isValid(): boolean {
-    return this.#at <= this.#bytes.length;
+    return (
+      this.#at <= this.#bytes.length && this.#elementCount <= maxElements && !this.#hasLongName
+    );
   }
 
   integer(size: 2 | 4): number {
@@ -103,6 +111,7 @@ class Cursor {
 
   string(): string {
     const length = this.integer(2);
+    this.#hasLongName ||= length > limits.maxRequestNameLength;
     this.#at += length;
     return this.#bytes.toString('utf8', this.#at - length, this.#at);
   }
@@ -116,7 +125,9 @@ class Cursor {
 
   list<Item>(readItem: () => Item): Item[] {
     const items: Item[] = [];
-    for (let left = this.integer(4); left > 0 && this.isValid; left--) items.push(readItem());
+    const count = this.integer(4);
+    this.#elementCount += count;
+    while (items.length < count && this.isValid) items.push(readItem());
     return items;
   }
 }
