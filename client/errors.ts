@@ -1,5 +1,6 @@
 /** Classifies and describes the errors of requests and of handlers. */
 import { inspect } from 'node:util';
+import { maxStackLength } from '../proto/model/delivery.ts';
 import { asNotWritten, HighwaterError } from '../proto/model/errors.ts';
 
 /**
@@ -54,6 +55,20 @@ export function describeError(error: unknown): string {
   }
   if (texts.length === 0) texts.push(typeof error === 'string' ? error : inspect(error));
   return texts.join('; cause: ');
+}
+
+/** Returns the stack trace for a dead letter, or `''` if the error has none. */
+export function describeStack(error: unknown): string {
+  // Not `instanceof`, which fails for an error from another realm, as under Jest.
+  const stack = typeof error === 'object' && error !== null && 'stack' in error ? error.stack : '';
+  if (typeof stack !== 'string') return '';
+  if (stack.length <= maxStackLength) return stack;
+  // A long message must not crowd out the frames, which follow it.
+  const framesAt = Math.max(0, stack.search(/\n {4}at /));
+  return (stack.slice(0, Math.min(framesAt, maxStackLength / 4)) + stack.slice(framesAt)).slice(
+    0,
+    maxStackLength,
+  );
 }
 
 /** Errors that are not marked retriable, but after which a member can try again. */

@@ -142,14 +142,14 @@ export class DeadLetterWriter {
 }
 
 /**
- * The record with its origin and reason; the record alone, which may almost fill the topic's size
- * limit; and last a mere pointer to it. The original timestamp moves to a header, or retention could
- * delete an old record immediately.
+ * Builds the forms of a letter: the record with its origin, reason and stack; the same without the
+ * stack; the record alone, which may almost fill the topic's size limit; and last a mere pointer to it.
+ * The original timestamp moves to a header, or retention could delete an old record immediately.
  */
 function buildLetter(
   cursor: RecordCursor,
   origin: Origin,
-  { attempts, reason }: DyingRecord,
+  { attempts, reason, stack }: DyingRecord,
   format: { readonly copiesRecord: boolean; readonly hasKafkaHeaders: boolean },
 ): Letter {
   const details = {
@@ -174,17 +174,26 @@ function buildLetter(
     value: Buffer.alloc(0),
     headers: [...explanation, ...toHeaders({ omitted: true })],
   };
-  if (!format.copiesRecord) return [{ ...pointer, key: undefined, value: undefined }, pointer];
+  const withStack = (forms: Letter): Letter => {
+    if (stack === undefined) return forms;
+    const add = (form: PlainRecord) => ({
+      ...form,
+      headers: [...form.headers, ...toHeaders({ stack })],
+    });
+    return [add(forms[0]), ...forms.slice(1).map(add), ...forms];
+  };
+  if (!format.copiesRecord)
+    return withStack([{ ...pointer, key: undefined, value: undefined }, pointer]);
   const headers = cursor
     .headers(maxExaminedHeaders)
     .filter((header) => !isDeadLetterHeader(header))
     .map(({ key, value }) => ({ key, value: value ?? undefined }));
   const record = { key: cursor.key() ?? undefined, value: cursor.value() ?? undefined, headers };
   const explained = { ...record, headers: [...headers, ...explanation] };
-  if (record.key !== undefined) return [explained, record, pointer];
+  if (record.key !== undefined) return [...withStack([explained]), record, pointer];
   // A compacted topic refuses a letter without a key.
   const { key } = pointer;
-  return [explained, { ...explained, key }, record, { ...record, key }, pointer];
+  return [...withStack([explained, { ...explained, key }]), record, { ...record, key }, pointer];
 }
 
 function toHeaders(details: object, prefix = deadLetterHeaderPrefix): PlainRecord['headers'] {

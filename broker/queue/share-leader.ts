@@ -136,7 +136,9 @@ export class ShareLeader {
   }
 
   /** The state once it has loaded, for reading only. */
-  get share(): Pick<SharePartition, 'counters' | 'transactions' | 'holdsSuspect'> | undefined {
+  get share():
+    | Pick<SharePartition, 'counters' | 'transactions' | 'holdingsOf' | 'hasSuspectFor'>
+    | undefined {
     return this.#share;
   }
 

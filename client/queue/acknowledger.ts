@@ -25,6 +25,7 @@ export interface Verdict {
   readonly type: AcknowledgeType;
   readonly delayMs?: number | undefined;
   readonly reason?: string;
+  readonly stack?: string;
   readonly transaction?: TransactionRef;
 }
 
@@ -50,6 +51,8 @@ const timeoutMs = 30_000;
 const attemptTimeoutMs = 5_000;
 const maxRequestsPerLeader = 4;
 const maxEntriesPerRequest = 5_000;
+/** Limits the reasons and stacks in a request, which must stay below the maximum message size. */
+const maxCharsPerRequest = 256 * 1024;
 const retryDelays = { minMs: 20, maxMs: 500 };
 
 export class Acknowledger {
@@ -124,17 +127,19 @@ export class Acknowledger {
     }
   }
 
-  /** Leaves for a later request the entries that exceed `capacity` or repeat an offset. */
+  /** Leaves for a later request the entries that do not fit or that repeat an offset. */
   #fillRequest(entries: readonly Pending[], capacity: number): PartitionEntries[] {
     const parts = new Map<string, PartitionEntries>();
+    let chars = 0;
     for (const [index, entry] of entries.entries()) {
       const { topicId, partition } = entry;
       const key = partitionKey(topicId, partition);
       const part = parts.get(key) ?? { topicId, partition, entries: new Map<Offset, Pending>() };
-      if (index >= capacity || part.entries.has(entry.offset)) {
+      if (index >= capacity || chars >= maxCharsPerRequest || part.entries.has(entry.offset)) {
         this.#unsent.push(entry);
         continue;
       }
+      chars += (entry.verdict.reason?.length ?? 0) + (entry.verdict.stack?.length ?? 0);
       part.entries.set(entry.offset, entry);
       parts.set(key, part);
     }
@@ -192,7 +197,7 @@ export class Acknowledger {
       else {
         const refusal = isFinished
           ? finishedError(received)
-          : notHeldError(received, 'its lock expired or its partition changed leader');
+          : notHeldError(received, 'its lock has ended');
         entry.reject(failed.withOutcome(refusal));
       }
     }
@@ -243,18 +248,29 @@ function jobError(
 function toRanges(entries: Iterable<Pending>): Acknowledgement[] {
   const ranges: Acknowledgement[] = [];
   for (const entry of [...entries].sort((a, b) => a.offset - b.offset)) {
-    const { attempt } = entry.received;
-    const { type, delayMs, reason = '' } = entry.verdict;
+    const { attempt, delivery } = entry.received;
+    const { type, delayMs, reason = '', stack } = entry.verdict;
     const last = ranges.at(-1);
     const extendsLast =
       last?.lastOffset === entry.offset - 1 &&
       last.type === type &&
       last.attempt === attempt &&
+      last.delivery === delivery &&
+      last.stack === stack &&
       last.delayMs === delayMs &&
       last.reason === reason;
     if (extendsLast) ranges.pop();
     const firstOffset = extendsLast ? last.firstOffset : entry.offset;
-    ranges.push({ firstOffset, lastOffset: entry.offset, type, attempt, delayMs, reason });
+    ranges.push({
+      firstOffset,
+      lastOffset: entry.offset,
+      type,
+      attempt,
+      delivery,
+      delayMs,
+      reason,
+      stack,
+    });
   }
   return ranges;
 }

@@ -1,3 +1,4 @@
+import { reclaimGraceMs } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { finishedError, finishesRecord, notHeldError, type Verdict } from './acknowledger.ts';
@@ -12,10 +13,12 @@ export interface AcquisitionHost {
 }
 
 /**
- * One delivery of a record to this worker. It is held until it is settled with a verdict, or lost.
- * After that it sends nothing, because the broker might apply it to a later delivery: a new leader
- * can repeat an attempt number.
+ * The longest time between renewals. A renewal also reclaims the record from a new leader, and has
+ * to arrive within the grace period even if it first times out at the old one.
  */
+const maxRenewalIntervalMs = reclaimGraceMs / 5;
+
+/** One delivery of a record to this worker. It is held until it is settled with a verdict, or lost. */
 export class Acquisition {
   readonly received: ReceivedRecord;
   readonly #host: AcquisitionHost;
@@ -77,12 +80,13 @@ export class Acquisition {
     this.#lost.abort(error);
   }
 
-  /** Renews the lock once a third of it has passed, and gives up once all of it has. */
+  /** Renews the lock if that is due, and gives up once it has expired. */
   async keepAlive(): Promise<void> {
     const nowMs = this.#host.clock.now();
     if (this.isExpired)
       this.lose(notHeldError(this.received, `its lock was not renewed within ${this.#lockMs} ms`));
-    if (!this.isHeld || this.#isRenewing || nowMs < this.#lockedAtMs + this.#lockMs / 3) return;
+    const dueMs = this.#lockedAtMs + Math.min(this.#lockMs / 3, maxRenewalIntervalMs);
+    if (!this.isHeld || this.#isRenewing || nowMs < dueMs) return;
     this.#isRenewing = true;
     try {
       this.#lockMs = await this.#host.send(this.received, { type: 'renew' });

@@ -4,13 +4,7 @@
  */
 import { Queue } from '../../proto/model/queue.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
-import {
-  Acknowledger,
-  finishedError,
-  finishesRecord,
-  notHeldError,
-  type Verdict,
-} from './acknowledger.ts';
+import { Acknowledger, notHeldError, type Verdict } from './acknowledger.ts';
 import { Acquisition, type AcquisitionHost } from './acquisition.ts';
 import type { ReceivedRecord } from './receiver.ts';
 import type { WorkerContext } from './worker-context.ts';
@@ -139,11 +133,7 @@ export class HeldRecords {
   async #send(received: ReceivedRecord, verdict: Verdict): Promise<number> {
     this.#unconfirmed++;
     try {
-      const lockMs = await this.#acknowledger.send(received, verdict);
-      // A new leader may have delivered the record again while this verdict was being retried.
-      if (finishesRecord(verdict))
-        this.#byRecord.get(keyOf(received))?.lose(finishedError(received));
-      return lockMs;
+      return await this.#acknowledger.send(received, verdict);
     } finally {
       this.#unconfirmed--;
       this.#onProgress();

@@ -1,8 +1,9 @@
 /** Jobs: the records of a queue, as the application sees them. */
 
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
+import { maxReasonLength } from '../../proto/model/delivery.ts';
 import type { Duration } from '../../proto/model/units.ts';
-import { describeError } from '../errors.ts';
+import { describeError, describeStack } from '../errors.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import {
   rejectUnknownOptions,
@@ -18,7 +19,7 @@ export type Job<Item = ReadRecord> = Item & JobControls;
 /**
  * What a {@link Job} adds to its record. Call one of `ack`, `retry` and `reject`, once. Each resolves
  * when its effect is replicated. It fails with `RECORD_NOT_ACQUIRED` if the worker no longer holds
- * the job, as after a leader change, or with `RECORD_FINISHED` if the job is already finished.
+ * the job, as after its lock expired, or with `RECORD_FINISHED` if the job is already finished.
  */
 export interface JobControls {
   /** 1 for the first delivery. */
@@ -49,8 +50,6 @@ export interface JobRetryOptions {
   readonly reason?: unknown;
 }
 
-/** Brokers keep no more than this. */
-const maxReasonLength = 256;
 const acquisitions = new WeakMap<JobControls, Acquisition>();
 /** The acquisitions whose job was passed to `Transaction.ack`. */
 const staged = new WeakSet<Acquisition>();
@@ -62,7 +61,7 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
     maxAttempts: acquisition.received.maxAttempts,
     signal: acquisition.signal,
     ack: () => acquisition.settle({ type: 'accept' }),
-    reject: (reason) => acquisition.settle({ type: 'reject', reason: formatReason(reason) }),
+    reject: (reason) => acquisition.settle({ type: 'reject', ...causeOf(reason) }),
     async retry(options = {}) {
       const { afterMs, reason } = withDurations(validateOptions(options, 'retry'));
       rejectUnknownOptions(options, { afterMs, reason }, 'retry');
@@ -70,7 +69,7 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
         afterMs === undefined ? undefined : validateCount(Math.ceil(afterMs), 0, 'afterMs');
       // The caller cannot tell how far a failed transaction got. The broker retries what reached it.
       if (acquisition.verdict?.transaction !== undefined) return;
-      await acquisition.settle({ type: 'release', delayMs, reason: formatReason(reason) });
+      await acquisition.settle({ type: 'release', delayMs, ...causeOf(reason) });
     },
   };
   const job = Object.assign(record, controls);
@@ -92,6 +91,8 @@ export function wasStaged(acquisition: Acquisition): boolean {
   return staged.has(acquisition);
 }
 
-export function formatReason(reason: unknown): string {
-  return reason === undefined ? '' : describeError(reason).slice(0, maxReasonLength);
+/** Describes a text or an error for a dead letter. */
+export function causeOf(error: unknown): { readonly reason: string; readonly stack: string } {
+  const reason = error === undefined ? '' : describeError(error).slice(0, maxReasonLength);
+  return { reason, stack: describeStack(error) };
 }

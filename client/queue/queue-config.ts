@@ -1,10 +1,14 @@
 /** The typed options of a queue, and their translation to the settings that brokers store. */
-
-import type { QueueSettingName } from '../../proto/model/queue-settings.ts';
-import type { Duration } from '../../proto/model/units.ts';
-import { encodeSetting } from '../../proto/model/units.ts';
+import { maxQueueAttempts, type QueueSettingName } from '../../proto/model/queue-settings.ts';
+import { type Duration, encodeSetting } from '../../proto/model/units.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
-import { rejectUnknownOptions, validateList, validateOptions } from '../validation.ts';
+import {
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  validateList,
+  validateOptions,
+} from '../validation.ts';
 
 /** The value of a queue setting. It is converted to a string. */
 export type QueueSettingValue = string | number | boolean;
@@ -19,7 +23,8 @@ export interface QueueConfig {
    */
   readonly from?: 'earliest' | 'latest' | undefined;
   /**
-   * How many times a job is delivered before it is dead, from 1 to 100.
+   * How many times a job is delivered before it is dead, from 1 to 100. This is `retry.retries`
+   * plus one, so set only one of them.
    * @defaultValue 5
    */
   readonly attempts?: number | undefined;
@@ -28,18 +33,23 @@ export interface QueueConfig {
    * @defaultValue 30000
    */
   readonly lockMs?: Duration | undefined;
-  /** The wait before a retry, which doubles with each attempt. */
-  readonly backoff?: {
+  /** How failed jobs are retried, as in a consumer's {@link RetryOptions}. The wait doubles each time. */
+  readonly retry?: {
+    /**
+     * How many times to retry after the first attempt, from 0 to 99.
+     * @defaultValue 4
+     */
+    readonly retries?: number | undefined;
     /**
      * The first wait, in milliseconds.
      * @defaultValue 1000
      */
-    readonly minMs?: Duration | undefined;
+    readonly initialDelayMs?: Duration | undefined;
     /**
      * The longest wait, in milliseconds.
      * @defaultValue 60000
      */
-    readonly maxMs?: Duration | undefined;
+    readonly maxDelayMs?: Duration | undefined;
   };
   /**
    * Whether jobs wait for their {@link ProducerRecord.deliverAt}.
@@ -76,7 +86,7 @@ export function toSettingChanges(options: QueueConfig): {
     from,
     attempts,
     lockMs,
-    backoff = {},
+    retry = {},
     delays,
     order,
     deadLetter,
@@ -84,22 +94,22 @@ export function toSettingChanges(options: QueueConfig): {
   } = validateOptions(options, 'queue');
   rejectUnknownOptions(
     options,
-    { topics, from, attempts, lockMs, backoff, delays, order, deadLetter, config },
+    { topics, from, attempts, lockMs, retry, delays, order, deadLetter, config },
     'queue',
   );
   rejectUnknownOptions(
-    validateOptions(backoff, 'backoff'),
-    { minMs: true, maxMs: true },
-    'backoff',
+    validateOptions(retry, 'retry'),
+    { retries: true, initialDelayMs: true, maxDelayMs: true },
+    'retry',
   );
   validateList(topics ?? [], 'topics');
   const named: Partial<Record<QueueSettingName, QueueSettingValue | undefined>> = {
     'queue.topics': topics?.map(topicNameOf).join(','),
     'share.auto.offset.reset': from,
-    'share.delivery.count.limit': attempts,
+    'share.delivery.count.limit': deliveryLimit(attempts, retry.retries),
     'share.record.lock.duration.ms': lockMs,
-    'queue.backoff.min.ms': backoff.minMs,
-    'queue.backoff.max.ms': backoff.maxMs,
+    'queue.backoff.min.ms': retry.initialDelayMs,
+    'queue.backoff.max.ms': retry.maxDelayMs,
     'queue.delays': delays,
     'queue.order': order,
     'errors.deadletterqueue.topic.name': deadLetter,
@@ -111,4 +121,20 @@ export function toSettingChanges(options: QueueConfig): {
   ])
     if (value !== undefined) set.set(name, encodeSetting(name, value));
   return { set, reset: Object.keys(config).filter((name) => !set.has(name)) };
+}
+
+function deliveryLimit(
+  attempts: number | undefined,
+  retries: number | undefined,
+): number | undefined {
+  if (retries === undefined) return attempts;
+  if (attempts !== undefined)
+    throw invalidRequest(
+      `attempts ${attempts} and retry.retries ${retries} set the same limit; remove one of them`,
+    );
+  if (!Number.isInteger(retries) || retries < 0 || retries >= maxQueueAttempts)
+    throw invalidRequest(
+      `retry.retries ${formatValue(retries)}: expected a whole number from 0 to ${maxQueueAttempts - 1}`,
+    );
+  return retries + 1;
 }

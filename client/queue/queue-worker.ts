@@ -23,7 +23,7 @@ import { interruptible } from '../waiting.ts';
 import type { Verdict } from './acknowledger.ts';
 import type { Acquisition } from './acquisition.ts';
 import { HeldRecords } from './held-records.ts';
-import { createJob, formatReason, type Job, wasStaged } from './job.ts';
+import { causeOf, createJob, type Job, wasStaged } from './job.ts';
 import { runMembership } from './queue-membership.ts';
 import { Receiver } from './receiver.ts';
 import type { WorkerContext } from './worker-context.ts';
@@ -267,12 +267,12 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
       attempt,
       maxAttempts,
     } = acquisition.received;
-    const reason = formatReason(err);
+    const { reason, stack } = causeOf(err);
     const message = `Attempt ${attempt} of ${maxAttempts} failed for offset ${offset} of ${topic}/${partition} in queue "${queue}": ${reason}`;
     const fields = { group: queue, topic, partition, offset: String(offset), attempt, err };
     log.debug(message, fields);
     log.warnPeriodically('HIGHWATER_JOB_FAILED', message, fields);
-    this.#settle(acquisition, { type: isPermanent(err) ? 'reject' : 'release', reason });
+    this.#settle(acquisition, { type: isPermanent(err) ? 'reject' : 'release', reason, stack });
   }
 
   /** Settles a job unless its handler has. The next job does not wait for the confirmation. */

@@ -2,10 +2,11 @@
  * Acquires records from the leaders of a worker's partitions, while the worker has demand for them.
  *
  * Requests are left to finish when they are no longer needed. Cancelling one could lose a response,
- * whose records would wait for their locks to expire and be charged an attempt.
+ * whose records would wait until a later request reports the loss.
  */
 import {
   deliveryService,
+  type LostDeliveries,
   type ReceivedPartition,
   type ReceivePartition,
   type ReceiveResponse,
@@ -23,7 +24,7 @@ import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { stallMs } from '../client-log.ts';
 import { isDenial, isTransient } from '../errors.ts';
-import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
+import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
 import { scanBatches } from '../reader/fetch-buffer.ts';
 import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
 import { planReceives } from './core/receive-plan.ts';
@@ -33,6 +34,8 @@ export interface ReceivedRecord {
   readonly record: ReadRecord;
   readonly attempt: number;
   readonly maxAttempts: number;
+  /** The number of the request that received it, which identifies the delivery to any leader. */
+  readonly delivery: number;
   /** Workers have vanished while they held this record. */
   readonly isSuspect: boolean;
   readonly lockMs: number;
@@ -63,6 +66,9 @@ const longPollMs = 1_000;
 const responseTimeoutMs = 10_000;
 const releaseTimeoutMs = 1_000;
 const maxResponseBytes = 1024 * 1024;
+const maxDeliveryNumber = 2 ** 32 - 1;
+/** The limit for one partition. Later failures of a series have rarely reached a leader. */
+const maxLostDeliveries = 8;
 const retryDelays = { minMs: 20, maxMs: 500 };
 
 export class Receiver {
@@ -73,14 +79,18 @@ export class Receiver {
   readonly #channels = new Map<string, RpcChannel>();
   readonly #inFlight = new Set<Promise<void>>();
   readonly #stopWatching: () => void;
+  /** By partition, the failed requests for which a leader may have acquired records. */
+  readonly #lost = new Map<string, LostDeliveries>();
+  /** The partitions that records have come from. They may have other leaders by now. */
+  readonly #sources = new Map<string, ReceivePartition>();
   #assigned: readonly TopicPartitions[] = [];
   #leaders = new Map<string, Leader>();
   #requestCount = 0;
   /**
-   * Selects the one leader that may send a suspect. Holding suspects from two leaders would let one
-   * that crashes this process use up the attempts of the other.
+   * The one leader that may send suspects. Holding suspects from two leaders would let one that
+   * crashes this process use up the attempts of another.
    */
-  #suspectTurn = 0;
+  #suspectSource: Leader | undefined;
 
   constructor(context: WorkerContext, sink: RecordSink) {
     this.#context = context;
@@ -126,24 +136,30 @@ export class Receiver {
 
   /** Releases whatever the worker still holds, including records whose response was lost. */
   async close(): Promise<void> {
-    const { channels, queue, memberId } = this.#context;
+    const { channels, metadata, queue, memberId } = this.#context;
     this.#stopWatching();
+    for (const channel of this.#channels.values()) channels.drop(channel);
+    const leaders = [...this.#sources.values(), ...this.#lost.values()].flatMap(
+      ({ topicId, partition }) => leaderOf(metadata.view, topicId, partition)?.broker ?? [],
+    );
     await Promise.allSettled(
-      Array.from(this.#channels, ([address, channel]) => {
-        channels.drop(channel);
-        return channels.call(
+      Array.from(new Set([...this.#channels.keys(), ...leaders.map(addressOf)]), (address) =>
+        channels.call(
           address,
           deliveryService.releaseWorker,
           { queue, memberId },
           { timeoutMs: releaseTimeoutMs },
-        );
-      }),
+        ),
+      ),
     );
   }
 
   #sendRequests(): void {
     const leaders = [...this.#leaders.values()];
-    const suspectSource = leaders[this.#suspectTurn % leaders.length];
+    const source = this.#suspectSource;
+    if (source === undefined || (source.requested === 0 && !leaders.includes(source)))
+      this.#passSuspectTurn();
+    const suspectSource = this.#suspectSource;
     leaders.sort((a, b) => a.lastRequest - b.lastRequest);
     for (const [leader, count] of planReceives(leaders, this.#sink.demand)) {
       leader.requested = count;
@@ -151,8 +167,7 @@ export class Receiver {
       const request = this.#receive(leader, leader !== suspectSource)
         .catch((caught: unknown) => this.#onError(leader, HighwaterError.from(caught)))
         .then((hadSuspect) => {
-          if (leader === suspectSource && hadSuspect !== true && !this.#sink.holdsSuspect)
-            this.#suspectTurn++;
+          if (leader === suspectSource && hadSuspect !== true) this.#passSuspectTurn();
           leader.requested = 0;
           this.#inFlight.delete(request);
           this.receiveSoon();
@@ -161,16 +176,24 @@ export class Receiver {
     }
   }
 
+  #passSuspectTurn(): void {
+    if (this.#sink.holdsSuspect) return;
+    const leaders = [...this.#leaders.values()];
+    const index = this.#suspectSource === undefined ? -1 : leaders.indexOf(this.#suspectSource);
+    this.#suspectSource = leaders[(index + 1) % leaders.length];
+  }
+
   /** Makes one request, and resolves to whether it brought a suspect. */
   async #receive(leader: Leader, skipSuspects: boolean): Promise<boolean> {
     const { clock } = this.#context.runtime;
     const maxWaitMs = leader.hasBacklog ? 0 : longPollMs;
     const sentAtMs = clock.now();
-    const { partitions, batches, lockMs, maxAttempts } = await this.#call(
-      leader,
+    const delivery = (leader.lastRequest % maxDeliveryNumber) + 1;
+    const { partitions, batches, lockMs, maxAttempts } = await this.#call(leader, {
       maxWaitMs,
       skipSuspects,
-    );
+      delivery,
+    });
     // If this process was paused, the response may be much older than it seems.
     const lockedAtMs = Math.min(clock.now(), sentAtMs + maxWaitMs);
     let unread = Buffer.concat(batches);
@@ -186,6 +209,7 @@ export class Receiver {
           record,
           attempt,
           maxAttempts,
+          delivery,
           lockMs,
           lockedAtMs,
           isSuspect: partition.isSuspect === true,
@@ -201,14 +225,19 @@ export class Receiver {
 
   async #call(
     { address, partitions, requested }: Leader,
-    maxWaitMs: number,
-    skipSuspects: boolean,
+    {
+      maxWaitMs,
+      skipSuspects,
+      delivery,
+    }: { maxWaitMs: number; skipSuspects: boolean; delivery: number },
   ): Promise<ReceiveResponse> {
     const { channels, queue, memberId, signal } = this.#context;
     const channel = this.#channels.get(address) ?? channels.openDedicated(address, 'fetch');
     this.#channels.set(address, channel);
+    const lost =
+      this.#lost.size === 0 ? [] : partitions.flatMap((each) => this.#lost.get(keyOf(each)) ?? []);
     try {
-      return await channel.unary(
+      const response = await channel.unary(
         deliveryService.receive,
         {
           queue,
@@ -218,15 +247,41 @@ export class Receiver {
           maxBytes: maxResponseBytes,
           maxWaitMs,
           skipSuspects,
+          delivery,
+          lost,
         },
         { timeoutMs: maxWaitMs + responseTimeoutMs, headers: channels.headers, signal },
       );
+      this.#noteOutcomes(response, delivery, lost);
+      return response;
     } catch (caught) {
+      for (const partition of partitions) this.#noteLost(partition, delivery);
       // A hung connection never recovers, so the next request opens a new one.
       if (this.#channels.get(address) === channel) this.#channels.delete(address);
       channels.drop(channel);
       throw channels.toCallerError(address, HighwaterError.from(caught));
     }
+  }
+
+  /** Notes what a response did for each partition, and forgets the losses that its leader now knows. */
+  #noteOutcomes(
+    { partitions }: ReceiveResponse,
+    delivery: number,
+    reported: readonly LostDeliveries[],
+  ): void {
+    for (const { topicId, partition, failure } of partitions) {
+      const id = { topicId, partition };
+      if (failure === undefined) this.#sources.set(keyOf(id), id);
+      else this.#noteLost(id, delivery);
+    }
+    for (const lost of reported)
+      if (this.#lost.get(keyOf(lost)) === lost) this.#lost.delete(keyOf(lost));
+  }
+
+  #noteLost(partition: ReceivePartition, delivery: number): void {
+    const earlier =
+      this.#lost.get(keyOf(partition))?.deliveries.slice(0, maxLostDeliveries - 1) ?? [];
+    this.#lost.set(keyOf(partition), { ...partition, deliveries: [...earlier, delivery] });
   }
 
   async #onError(leader: Leader, error: HighwaterError): Promise<void> {
@@ -254,6 +309,10 @@ export class Receiver {
       () => undefined,
     );
   }
+}
+
+function keyOf({ topicId, partition }: ReceivePartition): string {
+  return partitionKey(topicId, partition);
 }
 
 /** Returns the acquired records of a partition. Its batches may contain others too. */

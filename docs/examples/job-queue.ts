@@ -11,7 +11,7 @@ await hw.admin.createQueue({
   name: 'mail',
   topics: [emails],
   order: 'key',
-  backoff: { minMs: 100 },
+  retry: { initialDelayMs: 100 },
   deadLetter: 'emails.failed',
 });
 

@@ -10,6 +10,14 @@ export const deadLetterHeaderPrefix = 'highwater.dead-letter.';
 /** Like `deadLetterHeaderPrefix`, for the headers that Kafka's share groups write. */
 export const kafkaDeadLetterHeaderPrefix = '__dlq.errors.';
 
+/** A queue's dead letter keeps this many characters of its reason. */
+export const maxReasonLength = 256;
+/** A dead letter keeps this many characters of its stack trace. */
+export const maxStackLength = 4_096;
+
+/** How long a new leader keeps records for the worker that holds them, unless locks are shorter. */
+export const reclaimGraceMs = 15_000;
+
 export function isDeadLetterHeader({ key }: { readonly key: string }): boolean {
   return key.startsWith(deadLetterHeaderPrefix) || key.startsWith(kafkaDeadLetterHeaderPrefix);
 }
@@ -26,7 +34,7 @@ export function deadLetterKey(topic: string, partition: number, offset: number |
  * - `release` retries it after the backoff, unless that was its last attempt.
  * - `reject` makes it a dead letter.
  * - `renew` restarts its lock.
- * - `return` makes it ready at once, without counting the attempt.
+ * - `return` makes it ready, at once or after a delay, without counting the attempt.
  */
 export type AcknowledgeType = 'accept' | 'release' | 'reject' | 'renew' | 'return';
 
@@ -43,12 +51,16 @@ export interface AcquiredRange extends OffsetRange {
 
 export interface Acknowledgement extends OffsetRange {
   readonly type: AcknowledgeType;
-  /** Unless 0, only this delivery is meant, and not a later one to the same worker. */
+  /** Unless 0, only this attempt is meant, and not a later one by the same worker. */
   readonly attempt?: number;
-  /** For a release: replaces the queue's backoff. */
+  /** The number that the worker gave to the delivery. A new leader requires it. */
+  readonly delivery?: number | undefined;
+  /** For a release: replaces the queue's backoff. For a return: postpones the record. */
   readonly delayMs?: number | undefined;
   /** For a release or rejection: goes into the dead letter. */
   readonly reason?: string;
+  /** Like `reason`, for a stack trace. */
+  readonly stack?: string | undefined;
 }
 
 /** Records that a worker acknowledged but did not hold. */

@@ -14,6 +14,7 @@ import {
 
 const hourMs = 3_600_000;
 const dayMs = 24 * hourMs;
+export const maxQueueAttempts = 100;
 
 /** An ISO 8601 duration in days, hours, minutes and seconds, such as `P1DT12H`. */
 const isoDuration =
@@ -40,7 +41,7 @@ const definitions = {
       'Where the queue starts in a topic that it has not read before. Partitions added later are read in full. Creating a queue explicitly sets this to earliest.',
   },
   'share.delivery.count.limit': {
-    type: { kind: 'integer', min: 1, max: 100, unit: 'count' },
+    type: { kind: 'integer', min: 1, max: maxQueueAttempts, unit: 'count' },
     default: '5',
     description: 'How many times a record is delivered before it is dead.',
   },
@@ -120,8 +121,8 @@ export interface QueueSettings {
   readonly maxInFlight: number;
   readonly sessionTimeoutMs: number;
   readonly heartbeatIntervalMs: number;
-  /** `maxMs` is never below `minMs`. */
-  readonly backoff: { readonly minMs: number; readonly maxMs: number };
+  /** The wait before a retry. `maxDelayMs` is never below `initialDelayMs`. */
+  readonly retry: { readonly initialDelayMs: number; readonly maxDelayMs: number };
   readonly delays: boolean;
   readonly order: 'none' | 'key';
   /** The dead-letter topic. Without one, dead records are only counted. */
@@ -146,7 +147,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
     return isValid ? normalizeSetting(definitions[name], value) : definitions[name].default;
   };
   const number = (name: QueueSettingName): number => Number(text(name));
-  const minMs = number('queue.backoff.min.ms');
+  const initialDelayMs = number('queue.backoff.min.ms');
   const sessionTimeoutMs = number('share.session.timeout.ms');
   return {
     topics: [...new Set(listItems(text('queue.topics')))],
@@ -159,7 +160,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
       number('share.heartbeat.interval.ms'),
       Math.floor(sessionTimeoutMs / 3),
     ),
-    backoff: { minMs, maxMs: Math.max(minMs, number('queue.backoff.max.ms')) },
+    retry: { initialDelayMs, maxDelayMs: Math.max(initialDelayMs, number('queue.backoff.max.ms')) },
     delays: text('queue.delays') === 'true',
     order: text('queue.order') === 'key' ? 'key' : 'none',
     deadLetter: text('errors.deadletterqueue.topic.name') || undefined,

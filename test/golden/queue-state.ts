@@ -36,7 +36,7 @@ async function writeQueueState(client: Client): Promise<void> {
     name,
     topics: [topic],
     order: 'key',
-    backoff: { minMs: 0 },
+    retry: { initialDelayMs: 0 },
     deadLetter,
   });
   // Without the topic, a rejected job keeps waiting for its dead letter.

@@ -12,6 +12,7 @@ import type { Offset } from '../../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { Demand, SharePartition } from '../../queue/core/share-partition.ts';
+import { halfOf, SuspectGroup } from '../../queue/core/suspect-group.ts';
 import type { ShareLeader } from '../../queue/share-leader.ts';
 import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import type { Admission } from '../admission.ts';
@@ -132,28 +133,15 @@ export class DelayedReceive {
   }
 
   #tryReserve(): boolean {
-    const { memberId } = this.#limits;
-
-    const reserve = (leader: ShareLeader, choose: (share: SharePartition) => Offset[]): number => {
-      const offsets = leader.update(choose);
-      if (offsets.length > 0) this.#reservations.push({ leader, offsets });
-      return offsets.length;
-    };
-    const skipsSuspects =
-      this.#limits.skipSuspects || this.#leaders.some(({ share }) => share?.holdsSuspect(memberId));
-    this.#isSuspect =
-      !skipsSuspects &&
-      this.#leaders.some(
-        (leader) =>
-          leader.offers('suspects') &&
-          reserve(leader, (share) => share.reserveSuspect(memberId)) > 0,
-      );
+    this.#isSuspect = !this.#limits.skipSuspects && this.#tryReserveSuspects();
     if (this.#isSuspect) return true;
     let { maxRecords } = this.#limits;
     for (const leader of this.#leaders) {
       const { failure } = leader;
       if (maxRecords > 0 && leader.offers('ready'))
-        maxRecords -= reserve(leader, (share) => share.reserve({ ...this.#limits, maxRecords }));
+        maxRecords -= this.#reserve(leader, (share) =>
+          share.reserve({ ...this.#limits, maxRecords }),
+        );
       else if (failure !== undefined)
         this.#reservations.push({
           leader,
@@ -162,6 +150,30 @@ export class DelayedReceive {
         });
     }
     return this.#isDone;
+  }
+
+  /** Reserves suspects. New ones may take half of what the worker holds and asks for. */
+  #tryReserveSuspects(): boolean {
+    const offering = this.#leaders.filter((leader) => leader.offers('suspects'));
+    if (offering.length === 0) return false;
+    const limits = this.#limits;
+    const holdings = this.#leaders.flatMap(({ share }) => share?.holdingsOf(limits.memberId) ?? []);
+    const group = holdings.find((each) => each.group)?.group ?? new SuspectGroup();
+    let { maxRecords } = limits;
+    const firstLimit = halfOf(holdings.reduce((sum, { count }) => sum + count, maxRecords));
+    // Even an update that reserves nothing leads to another offer, so trying blindly would spin.
+    for (const leader of offering)
+      if (leader.share?.hasSuspectFor(group, firstLimit))
+        maxRecords -= this.#reserve(leader, (share) =>
+          share.reserveSuspects({ ...limits, maxRecords }, group, firstLimit),
+        );
+    return maxRecords < limits.maxRecords;
+  }
+
+  #reserve(leader: ShareLeader, choose: (share: SharePartition) => Offset[]): number {
+    const offsets = leader.update(choose);
+    if (offsets.length > 0) this.#reservations.push({ leader, offsets });
+    return offsets.length;
   }
 
   async #read(): Promise<void> {
@@ -197,7 +209,13 @@ export class DelayedReceive {
     const { topicId, partition } = leader.id;
     const refusal = denial ?? failure;
     if (refusal !== undefined) return failedReceive(leader.id, refusal);
-    if (content === undefined || leader.isClosed) return undefined;
+    // The reservation is stored. The failure lets the worker tell the next leader that nothing arrived.
+    if (leader.isClosed)
+      return failedReceive(
+        leader.id,
+        this.#dependencies.shareLeaders.explain(leader, leader.failure),
+      );
+    if (content === undefined) return undefined;
     const acquired = leader.update((share) => {
       share.discard(content.missing);
       return share.acquire(content.found);

@@ -5,7 +5,12 @@
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
-import type { Acknowledgement, RefusedRange } from '../../../proto/model/delivery.ts';
+import {
+  type Acknowledgement,
+  maxReasonLength,
+  maxStackLength,
+  type RefusedRange,
+} from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
@@ -13,6 +18,7 @@ import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
+import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
 import type { Acknowledger } from '../../queue/core/share-partition.ts';
@@ -38,6 +44,8 @@ export interface QueueWorker {
 
 export interface ReceiveRequest extends QueueWorker, ReceiveLimits {
   readonly partitions: readonly TopicIdPartition[];
+  /** Earlier deliveries whose response the worker never got. */
+  readonly lost?: readonly (TopicIdPartition & { readonly deliveries: readonly number[] })[];
 }
 
 export interface ReceiveResult {
@@ -76,7 +84,6 @@ const maxReceivedRecords = 20_000;
 const maxReceivedBytes = 3 * 1024 * 1024;
 /** Each offset costs a lookup, whether or not the worker holds it. */
 const maxAcknowledgedOffsets = 200_000;
-const maxReasonLength = 256;
 
 export class DeliveryApi {
   readonly #options: DeliveryApiOptions;
@@ -164,6 +171,7 @@ export class DeliveryApi {
       if (leader instanceof ShareLeader) opened.add(leader);
       else failed.push(failedReceive(partition, leader));
     }
+    undoLostDeliveries(opened, request);
     // A random first partition keeps a busy one from starving the rest.
     const leaders = [...opened];
     const rotated = leaders.splice(random.below(Math.max(1, leaders.length))).concat(leaders);
@@ -236,6 +244,25 @@ export class DeliveryApi {
   }
 }
 
+/** Frees the records of lost deliveries. If a partition fails to load, their locks expire instead. */
+function undoLostDeliveries(
+  leaders: Iterable<ShareLeader>,
+  { memberId, lost = [] }: ReceiveRequest,
+): void {
+  if (lost.length === 0) return;
+  const byPartition = new Map(
+    lost.map((each) => [partitionKey(each.topicId, each.partition), each.deliveries]),
+  );
+  for (const leader of leaders) {
+    const deliveries = byPartition.get(partitionKey(leader.id.topicId, leader.id.partition));
+    if (deliveries === undefined) continue;
+    leader
+      .loaded()
+      .then(() => leader.update((share) => share.undoDeliveries(memberId, deliveries)))
+      .catch(() => undefined);
+  }
+}
+
 function checkOffsetTotal({ partitions }: AcknowledgeRequest): void {
   const total = partitions
     .flatMap(({ acknowledgements }) => acknowledgements)
@@ -252,14 +279,14 @@ function checkOffsetTotal({ partitions }: AcknowledgeRequest): void {
 
 /**
  * Rejects ranges that overlap or descend, and anything but `accept` in a transaction. Long reasons
- * are truncated and copied, because a substring retains its whole source.
+ * and stacks are truncated.
  */
 function validateAcknowledgements(
   acknowledgements: readonly Acknowledgement[],
   isTransactional: boolean,
 ): Acknowledgement[] {
   return acknowledgements.map((ack, index) => {
-    const { firstOffset, lastOffset, type, reason = '' } = ack;
+    const { firstOffset, lastOffset, type, reason = '', stack = '' } = ack;
     if (lastOffset < firstOffset || firstOffset <= (acknowledgements[index - 1]?.lastOffset ?? -1))
       throw new HighwaterError(
         'INVALID_REQUEST',
@@ -270,10 +297,19 @@ function validateAcknowledgements(
         'INVALID_REQUEST',
         `a transaction can only accept records, not ${type} them`,
       );
-    return reason.length <= maxReasonLength
+    return reason.length <= maxReasonLength && stack.length <= maxStackLength
       ? ack
-      : { ...ack, reason: Buffer.from(reason.slice(0, maxReasonLength)).toString() };
+      : {
+          ...ack,
+          reason: truncate(reason, maxReasonLength),
+          stack: truncate(stack, maxStackLength),
+        };
   });
+}
+
+/** Copies the start of a text, because a substring retains its whole source. */
+function truncate(text: string, length: number): string {
+  return Buffer.from(text.slice(0, length)).toString();
 }
 
 /** Records of a hanging transaction must not take on the outcome of the producer's next one. */

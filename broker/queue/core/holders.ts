@@ -4,9 +4,18 @@ import type { ProducerId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { Row } from './record-table.ts';
+import type { Seat } from './suspect-group.ts';
 
 /** A worker's member ID, or the producer ID of a transaction. */
 type HolderName = string | ProducerId;
+
+/** A delivery that is stored, so that its worker can reclaim the records from a new leader. */
+interface Delivery {
+  /** Chosen by the worker, which never repeats one. */
+  readonly number: number;
+  /** An earlier leader began it, and the worker has not shown yet that it arrived. */
+  readonly isUnclaimed: boolean;
+}
 
 export interface Holder {
   readonly id: number;
@@ -14,8 +23,10 @@ export interface Holder {
   count: number;
   /** Whether it has held several records at once, so that a crash cannot be blamed on one. */
   hasHeldSeveral: boolean;
-  /** The suspect among a worker's records. */
-  suspect: Offset | undefined;
+  /** The suspects among a worker's records. */
+  readonly suspects: Map<Offset, Seat>;
+  /** Empty for a worker that cannot reclaim, such as a Kafka client. */
+  readonly deliveries: Map<Offset, Delivery>;
   /** Set for a transaction. */
   producer: ProducerIdentity | undefined;
 }
@@ -35,6 +46,10 @@ export class Holders {
     return row.holder === 0 ? undefined : this.#byId.get(row.holder);
   }
 
+  deliveryOf(row: Row): Delivery | undefined {
+    return this.of(row)?.deliveries.get(row.offset);
+  }
+
   all(): Iterable<Holder> {
     return this.#byId.values();
   }
@@ -51,7 +66,10 @@ export class Holders {
     const holder = this.of(row);
     if (holder === undefined) return;
     row.holder = 0;
-    if (holder.suspect === row.offset) holder.suspect = undefined;
+    const seat = holder.suspects.get(row.offset);
+    seat?.group.leave(seat);
+    holder.suspects.delete(row.offset);
+    holder.deliveries.delete(row.offset);
     if (--holder.count > 0) return;
     this.#byName.delete(holder.name);
     this.#byId.delete(holder.id);
@@ -60,12 +78,13 @@ export class Holders {
   #create(name: HolderName): Holder {
     do this.#lastId = (this.#lastId % maxId) + 1;
     while (this.#byId.has(this.#lastId));
-    const holder = {
+    const holder: Holder = {
       id: this.#lastId,
       name,
       count: 0,
       hasHeldSeveral: false,
-      suspect: undefined,
+      suspects: new Map(),
+      deliveries: new Map(),
       producer: undefined,
     };
     this.#byName.set(name, holder);

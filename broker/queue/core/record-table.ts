@@ -17,7 +17,7 @@ export const Status = {
   /** Waits for its due time. */
   delayed: 2,
   ready: 3,
-  /** Ready, but may be what kills workers, and so is delivered alone. */
+  /** Ready, but may be what kills workers, and so is delivered in a `SuspectGroup`. */
   suspect: 4,
   /** Chosen for a response that is being prepared. */
   reserved: 5,
@@ -41,8 +41,9 @@ const field = {
   timeMs: 9,
   keyHash: 17,
   successor: 25,
+  suspectLimit: 33,
 } as const;
-const rowBytes = 33;
+const rowBytes = 34;
 const blockOverheadBytes = 512;
 
 /** Totals over all blocks, which the blocks keep up to date. */
@@ -184,6 +185,15 @@ export class Row {
 
   set abandonments(value: number) {
     this.#block.view.setUint8(this.#at + field.abandonments, value);
+  }
+
+  /** The size of the largest `SuspectGroup` that the record may join, or 0 if none has narrowed it. */
+  get suspectLimit(): number {
+    return this.#block.view.getUint8(this.#at + field.suspectLimit);
+  }
+
+  set suspectLimit(value: number) {
+    this.#block.view.setUint8(this.#at + field.suspectLimit, value);
   }
 
   /** The ID of the worker or transaction that holds the record, or 0. */

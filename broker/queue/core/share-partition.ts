@@ -14,23 +14,26 @@
  * 1. A record below the scan offset is finished unless it is in the table.
  * 2. A record has at most one holder.
  * 3. Of the records with one key hash, all but the first are blocked.
+ * 4. A numbered delivery is stored before it is made, so the next leader knows who may reclaim it.
  */
-import type {
-  Acknowledgement,
-  AcquiredRange,
-  DroppedRecords,
-  RefusedRange,
+import {
+  type Acknowledgement,
+  type AcquiredRange,
+  type DroppedRecords,
+  type RefusedRange,
+  reclaimGraceMs,
 } from '../../../proto/model/delivery.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
-import { Holders } from './holders.ts';
+import { type Holder, Holders } from './holders.ts';
 import { blockOf, blockOffsets, RecordTable, type Row, Status } from './record-table.ts';
+import { SuspectGroup } from './suspect-group.ts';
 
 export type DeliveryPolicy = Pick<
   QueueSettings,
-  'attempts' | 'lockMs' | 'maxInFlight' | 'backoff' | 'deadLetter'
+  'attempts' | 'lockMs' | 'maxInFlight' | 'retry' | 'deadLetter'
 >;
 
 /** Locks run on the monotonic clock. Due times outlive a leader, and so use the wall clock. */
@@ -57,6 +60,12 @@ interface StoredRun {
   readonly dueMs: number;
   readonly keyHash: number;
   readonly deadReason?: string | undefined;
+  deadStack?: string | undefined;
+  readonly suspectLimit: number;
+  /** Unless 0, a worker holds the records. */
+  readonly delivery: number;
+  /** That worker's member ID, unless it is the last one named in the block. */
+  worker?: string | undefined;
   readonly producer?: ProducerIdentity | undefined;
 }
 
@@ -70,6 +79,8 @@ export interface Demand {
   readonly maxRecords: number;
   /** Lets the reservation exceed `maxRecords`, up to the end of a batch. */
   readonly wholeBatches?: boolean | undefined;
+  /** Numbers the delivery, which lets the worker reclaim the records after a change of leader. */
+  readonly delivery?: number | undefined;
 }
 
 export interface Acknowledger {
@@ -80,14 +91,26 @@ export interface Acknowledger {
   readonly atomic?: boolean | undefined;
 }
 
-export interface DyingRecord {
+/** Why an attempt failed. */
+interface Cause {
+  readonly reason: string;
+  readonly stack?: string | undefined;
+}
+
+export interface DyingRecord extends Cause {
   readonly offset: Offset;
   readonly attempts: number;
-  readonly reason: string;
 }
 
 /** Delivery pauses at this many unwritten dead letters, because each holds its reason in memory. */
 const maxDying = 10_000;
+/**
+ * Limits on the characters of stack traces. Beyond the first, a dead letter has none. Beyond the
+ * second, it has none if the leader changes before it is written.
+ */
+const maxStackChars = { inMemory: 16 * 1024 * 1024, perBlock: 16 * 1024, perWrite: 128 * 1024 };
+/** The count is stored in one byte. */
+const maxAbandonments = 255;
 /** One lost worker is routine, and isolating all its records would be slow. Two are a pattern. */
 const abandonmentsOfSuspect = 2;
 /** The cost of an entry in `#lastOfKey`. */
@@ -103,10 +126,12 @@ export class SharePartition {
   readonly #holders = new Holders();
   readonly #lastOfKey = new Map<number, Offset>();
   readonly #deadReasons = new Map<Offset, string>();
+  readonly #deadStacks = new Map<Offset, string>();
   readonly #changedBlocks = new Set<number>();
   #policy: DeliveryPolicy;
   #time: Instant;
   #scanOffset: Offset;
+  #stackChars = 0;
   #nextDueMs = Number.POSITIVE_INFINITY;
   #nextExpiryMs = Number.POSITIVE_INFINITY;
 
@@ -154,7 +179,7 @@ export class SharePartition {
   }
 
   get memoryBytes(): number {
-    return this.#table.memoryBytes + this.#lastOfKey.size * keyEntryBytes;
+    return this.#table.memoryBytes + this.#lastOfKey.size * keyEntryBytes + this.#stackChars;
   }
 
   get changedBlockCount(): number {
@@ -189,7 +214,8 @@ export class SharePartition {
   }
 
   /** Chooses ready records, in offset order. Pass each of them to `acquire`, `cancel` or `discard`. */
-  reserve({ memberId, maxRecords, wholeBatches }: Demand): Offset[] {
+  reserve(demand: Demand): Offset[] {
+    const { maxRecords, wholeBatches } = demand;
     const { capacity } = this;
     const offsets: Offset[] = [];
     for (const row of this.#table.having(Status.ready)) {
@@ -197,24 +223,36 @@ export class SharePartition {
         offsets.length < maxRecords ||
         (wholeBatches && row.continuesBatch && offsets.at(-1) === row.offset - 1);
       if (!isWanted || offsets.length >= capacity) break;
-      row.status = Status.reserved;
-      this.#holders.hold(row, memberId);
+      this.#reserve(row, demand);
       offsets.push(row.offset);
     }
     return offsets.sort((a, b) => a - b);
   }
 
-  /** Like `reserve`, for one suspect. A worker never holds two, so a crash is blamed on the right one. */
-  reserveSuspect(memberId: string): Offset[] {
-    const [row] = this.#table.having(Status.suspect);
-    if (row === undefined || this.capacity === 0 || this.holdsSuspect(memberId)) return [];
-    row.status = Status.reserved;
-    this.#holders.hold(row, memberId).suspect = row.offset;
-    return [row.offset];
+  /** Like `reserve`, for the suspects that fit into `group`. Those without a limit use `firstLimit`. */
+  reserveSuspects(demand: Demand, group: SuspectGroup, firstLimit: number): Offset[] {
+    const wanted = Math.min(demand.maxRecords, this.capacity);
+    const offsets: Offset[] = [];
+    for (const row of this.#table.having(Status.suspect)) {
+      const limit = row.suspectLimit || firstLimit;
+      if (offsets.length >= wanted || !group.admits(limit)) break;
+      this.#reserve(row, demand).suspects.set(row.offset, group.join(limit));
+      offsets.push(row.offset);
+    }
+    return offsets.sort((a, b) => a - b);
   }
 
-  holdsSuspect(memberId: string): boolean {
-    return this.#holders.named(memberId)?.suspect !== undefined;
+  /** Whether the next suspect fits into `group`. */
+  hasSuspectFor(group: SuspectGroup, firstLimit: number): boolean {
+    const [row] = this.#table.having(Status.suspect);
+    return row !== undefined && group.admits(row.suspectLimit || firstLimit);
+  }
+
+  /** How many records a worker holds, and the group of the suspects among them. */
+  holdingsOf(memberId: string): { count: number; group: SuspectGroup | undefined } {
+    const holder = this.#holders.named(memberId);
+    const [seat] = holder?.suspects.values() ?? [];
+    return { count: holder?.count ?? 0, group: seat?.group };
   }
 
   /** Counts an attempt and starts the lock. Until now, a slow disk or coordinator has cost neither. */
@@ -254,7 +292,7 @@ export class SharePartition {
         const row = this.#table.find(at);
         const isHeld = row?.status === Status.acquired && row.holder === worker?.id;
         const isAlreadyStaged = row !== undefined && row.holder === stager?.id;
-        if (isHeld && (!ack.attempt || ack.attempt === row.attempts)) rows.push(row);
+        if (isHeld && this.#isCurrent(row, ack)) rows.push(row);
         else if (!isAlreadyStaged) this.#refuse(refused, at, row);
       }
       return { ack, rows };
@@ -274,6 +312,14 @@ export class SharePartition {
       this.#abandon(row, 'the worker left without acknowledging the record');
   }
 
+  /** Takes back the records of deliveries that never reached their worker. */
+  undoDeliveries(memberId: string, numbers: readonly number[]): void {
+    const lost = [...(this.#holders.named(memberId)?.deliveries ?? [])]
+      .filter(([, { number }]) => numbers.includes(number))
+      .map(([at]) => at);
+    for (const row of this.#rows(lost, Status.acquired)) this.#takeBack(row);
+  }
+
   /** The transactions with staged records. Each is the same object until it ends. */
   transactions(): ProducerIdentity[] {
     return [...this.#holders.all()].flatMap(({ producer }) => producer ?? []);
@@ -282,16 +328,19 @@ export class SharePartition {
   endTransaction(producer: ProducerId, isCommit: boolean): void {
     for (const row of this.#heldBy(producer, Status.staged)) {
       if (isCommit) this.#accept(row);
-      else this.#fail(row, 'the transaction that acknowledged the record was aborted');
+      else this.#fail(row, { reason: 'the transaction that acknowledged the record was aborted' });
     }
   }
 
   /** Up to `limit` records that need a dead letter, in offset order. */
   dying(limit: number): DyingRecord[] {
     const records: DyingRecord[] = [];
+    let stackChars = 0;
     for (const [at, reason] of this.#deadReasons) {
-      if (records.length === limit) break;
-      records.push({ offset: at, reason, attempts: this.#table.find(at)?.attempts ?? 0 });
+      if (records.length === limit || stackChars >= maxStackChars.perWrite) break;
+      const stack = this.#deadStacks.get(at);
+      stackChars += stack?.length ?? 0;
+      records.push({ offset: at, reason, stack, attempts: this.#table.find(at)?.attempts ?? 0 });
     }
     return records.sort((a, b) => a.offset - b.offset);
   }
@@ -324,7 +373,7 @@ export class SharePartition {
   takeChanges(): StoredBlock[] {
     const blocks = Array.from(this.#changedBlocks, (block) => {
       this.#table.shrink(block);
-      return { block, runs: this.#runsOf(block) };
+      return { block, runs: abridge(this.#runsOf(block)) };
     });
     this.#changedBlocks.clear();
     return blocks;
@@ -336,7 +385,9 @@ export class SharePartition {
    * below the stored start, which come from an interrupted reset or a replica that missed a tombstone.
    */
   restore({ block, runs }: StoredBlock, startOffset: Offset): void {
+    let worker = '';
     for (const run of runs) {
+      worker = run.worker ?? worker;
       const first = block * blockOffsets + run.index;
       const from = Math.max(first, startOffset);
       const end = Math.min(first + run.count, this.#scanOffset);
@@ -345,19 +396,38 @@ export class SharePartition {
         const row = this.#table.append(at);
         row.attempts = run.attempts;
         row.abandonments = run.abandonments;
+        row.suspectLimit = run.suspectLimit;
         this.#enqueue(row, run);
+        // A held record behind another of its key comes from an incomplete write, and was not delivered.
+        if (run.delivery !== 0 && row.status !== Status.blocked)
+          this.#inherit(row, worker, run.delivery);
         if (run.producer !== undefined) this.#stage(row, run.producer);
-        if (run.deadReason !== undefined) this.#kill(row, run.deadReason);
+        if (run.deadReason !== undefined)
+          this.#kill(row, { reason: run.deadReason, stack: run.deadStack });
       }
     }
     this.#table.shrink(block);
   }
 
-  /** Acquisitions are not stored. A failover ends them, and their attempts do not count. */
+  /** Keeps a record for the worker that an earlier leader chose, until the grace period ends. */
+  #inherit(row: Row, memberId: string, number: number): void {
+    const holder = this.#holders.hold(row, memberId);
+    holder.deliveries.set(row.offset, { number, isUnclaimed: true });
+    if (row.status === Status.suspect) {
+      const { group = new SuspectGroup() } = this.holdingsOf(memberId);
+      holder.suspects.set(row.offset, group.inherit());
+    }
+    row.status = Status.acquired;
+    row.attempts++;
+    this.#lock(row, Math.min(this.#policy.lockMs, reclaimGraceMs));
+  }
+
+  /** Returns a block's durable state. A running attempt is left out, and counts only if it is reclaimed. */
   #runsOf(block: number): StoredRun[] {
     const runs: StoredRun[] = [];
     for (const row of this.#table.inBlock(block)) {
       const { status } = row;
+      const delivery = this.#holders.deliveryOf(row);
       const run = {
         index: row.offset % blockOffsets,
         count: 1,
@@ -366,6 +436,10 @@ export class SharePartition {
         dueMs: status === Status.delayed || status === Status.blocked ? row.timeMs : 0,
         keyHash: row.keyHash,
         deadReason: status === Status.dying ? this.#deadReasons.get(row.offset) : undefined,
+        deadStack: status === Status.dying ? this.#deadStacks.get(row.offset) : undefined,
+        suspectLimit: row.suspectLimit,
+        delivery: delivery?.number ?? 0,
+        worker: delivery && String(this.#holders.of(row)?.name),
         producer: status === Status.staged ? this.#holders.of(row)?.producer : undefined,
       };
       const last = runs.at(-1);
@@ -387,6 +461,7 @@ export class SharePartition {
   }
 
   #schedule(row: Row, dueMs: number): void {
+    if (this.#holders.deliveryOf(row) !== undefined) this.#markChanged(row.offset);
     this.#holders.release(row);
     if (dueMs > this.#time.wallMs) {
       row.timeMs = dueMs;
@@ -401,20 +476,49 @@ export class SharePartition {
         : Status.ready;
   }
 
-  #apply(row: Row, { type, reason, delayMs }: Acknowledgement): void {
+  #reserve(row: Row, { memberId, delivery }: Demand): Holder {
+    row.status = Status.reserved;
+    const holder = this.#holders.hold(row, memberId);
+    if (!delivery) return holder;
+    holder.deliveries.set(row.offset, { number: delivery, isUnclaimed: false });
+    this.#markChanged(row.offset);
+    return holder;
+  }
+
+  /** Whether an acknowledgement by the record's holder is about its latest delivery. */
+  #isCurrent(row: Row, { attempt, delivery }: Acknowledgement): boolean {
+    const latest = this.#holders.deliveryOf(row);
+    if (delivery) return delivery === latest?.number;
+    return latest?.isUnclaimed !== true && (!attempt || attempt === row.attempts);
+  }
+
+  #apply(row: Row, { type, reason, stack, delayMs, delivery }: Acknowledgement): void {
     switch (type) {
       case 'accept':
         return this.#accept(row);
       case 'release':
-        return this.#fail(row, reason || 'the worker released the record', delayMs);
+        return this.#fail(
+          row,
+          { reason: reason || 'the worker released the record', stack },
+          delayMs,
+        );
       case 'reject':
-        return this.#kill(row, reason || 'the worker rejected the record');
+        return this.#kill(row, { reason: reason || 'the worker rejected the record', stack });
       case 'renew':
+        if (delivery)
+          this.#holders
+            .of(row)
+            ?.deliveries.set(row.offset, { number: delivery, isUnclaimed: false });
         return this.#lock(row);
       case 'return':
-        row.attempts--;
-        return this.#schedule(row, 0);
+        return this.#takeBack(row, delayMs);
     }
+  }
+
+  /** Ends an acquisition without counting its attempt. */
+  #takeBack(row: Row, delayMs = 0): void {
+    row.attempts--;
+    this.#retryAfter(row, delayMs);
   }
 
   #refuse(refused: RefusedRange[], at: Offset, row: Row | undefined): void {
@@ -426,8 +530,8 @@ export class SharePartition {
     else refused.push({ firstOffset: at, lastOffset: at, code });
   }
 
-  #lock(row: Row): void {
-    row.timeMs = this.#time.nowMs + this.#policy.lockMs;
+  #lock(row: Row, lockMs = this.#policy.lockMs): void {
+    row.timeMs = this.#time.nowMs + lockMs;
     this.#nextExpiryMs = Math.min(this.#nextExpiryMs, row.timeMs);
   }
 
@@ -441,27 +545,46 @@ export class SharePartition {
     this.#nextExpiryMs = Math.max(nextMs, nowMs + expiryIntervalMs);
   }
 
-  /** A record keeps its last attempt if another one may have killed the worker. It is then a suspect. */
+  /** Ends the acquisition of a worker that has vanished. An unclaimed record may never have reached it. */
   #abandon(row: Row, reason: string): void {
-    const holder = this.#holders.of(row);
-    const mayBeBystander = holder?.hasHeldSeveral && holder.suspect !== row.offset;
-    if (mayBeBystander) row.attempts = Math.min(row.attempts, this.#policy.attempts - 1);
-    row.abandonments = Math.min(row.abandonments + 1, abandonmentsOfSuspect);
+    if (this.#holders.deliveryOf(row)?.isUnclaimed) return this.#takeBack(row);
+    const group = this.#holders.of(row)?.suspects.get(row.offset)?.group;
+    if (group !== undefined)
+      row.suspectLimit = Math.min(group.narrowedLimit, row.suspectLimit || Infinity);
+    row.abandonments = Math.min(row.abandonments + 1, maxAbandonments);
+    row.attempts = this.#attemptsAfterCrash(row, group);
     this.counters.abandoned++;
-    this.#fail(row, reason);
+    this.#fail(row, { reason });
   }
 
-  #fail(row: Row, reason: string, delayMs?: number): void {
-    const { attempts, backoff } = this.#policy;
-    if (row.attempts >= attempts) return this.#kill(row, reason);
+  /**
+   * Decides how many attempts an abandoned record has used. It keeps its last one if another record
+   * may have killed the worker. A suspect is charged nothing while it has company, and for every
+   * crash so far once it is alone.
+   */
+  #attemptsAfterCrash(row: Row, group: SuspectGroup | undefined): number {
+    const limit = this.#policy.attempts;
+    if (group?.wasShared) return Math.min(row.attempts, limit) - 1;
+    if (group !== undefined) return Math.max(row.attempts, Math.min(row.abandonments, limit));
+    return this.#holders.of(row)?.hasHeldSeveral ? Math.min(row.attempts, limit - 1) : row.attempts;
+  }
+
+  #fail(row: Row, cause: Cause, delayMs?: number): void {
+    const { attempts, retry } = this.#policy;
+    if (row.attempts >= attempts) return this.#kill(row, cause);
     const waitMs =
-      delayMs ?? Math.min(backoff.maxMs, backoff.minMs * 2 ** Math.max(0, row.attempts - 1));
+      delayMs ??
+      Math.min(retry.maxDelayMs, retry.initialDelayMs * 2 ** Math.max(0, row.attempts - 1));
+    this.#retryAfter(row, waitMs);
+    this.counters.retried++;
+  }
+
+  #retryAfter(row: Row, waitMs: number): void {
     this.#schedule(
       row,
       waitMs === 0 ? 0 : Math.min(Math.ceil(this.#time.wallMs + waitMs), Number.MAX_SAFE_INTEGER),
     );
     this.#markChanged(row.offset);
-    this.counters.retried++;
   }
 
   #stage(row: Row, { producerId, producerEpoch }: ProducerIdentity): void {
@@ -470,12 +593,21 @@ export class SharePartition {
     this.#markChanged(row.offset);
   }
 
-  #kill(row: Row, reason: string): void {
+  #kill(row: Row, { reason, stack }: Cause): void {
     if (this.#policy.deadLetter === undefined) return this.#finishDead(row);
     this.#holders.release(row);
     row.status = Status.dying;
     this.#deadReasons.set(row.offset, reason);
     this.#markChanged(row.offset);
+    if (!stack || this.#stackChars >= maxStackChars.inMemory) return;
+    this.#deadStacks.set(row.offset, stack);
+    this.#stackChars += stack.length;
+  }
+
+  #forgetCause(at: Offset): void {
+    this.#stackChars -= this.#deadStacks.get(at)?.length ?? 0;
+    this.#deadStacks.delete(at);
+    this.#deadReasons.delete(at);
   }
 
   #accept(row: Row): void {
@@ -490,7 +622,7 @@ export class SharePartition {
 
   #finish(row: Row): void {
     this.#holders.release(row);
-    if (row.status === Status.dying) this.#deadReasons.delete(row.offset);
+    if (row.status === Status.dying) this.#forgetCause(row.offset);
     row.status = Status.finished;
     this.#markChanged(row.offset);
     if (row.keyHash === 0) return;
@@ -523,6 +655,19 @@ export class SharePartition {
   }
 }
 
+/** Keeps a stored block small, by leaving out repeated member IDs and excess stack traces. */
+function abridge(runs: StoredRun[]): StoredRun[] {
+  let lastWorker: string | undefined;
+  let stackChars = 0;
+  for (const run of runs) {
+    if (run.worker === lastWorker) run.worker = undefined;
+    lastWorker = run.worker ?? lastWorker;
+    stackChars += run.deadStack?.length ?? 0;
+    if (stackChars > maxStackChars.perBlock) run.deadStack = undefined;
+  }
+  return runs;
+}
+
 function continuesRun(run: StoredRun, next: StoredRun): boolean {
   return (
     run.index + run.count === next.index &&
@@ -531,6 +676,10 @@ function continuesRun(run: StoredRun, next: StoredRun): boolean {
     run.dueMs === next.dueMs &&
     run.keyHash === next.keyHash &&
     run.deadReason === next.deadReason &&
+    run.deadStack === next.deadStack &&
+    run.suspectLimit === next.suspectLimit &&
+    run.delivery === next.delivery &&
+    run.worker === next.worker &&
     run.producer === next.producer
   );
 }

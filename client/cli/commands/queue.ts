@@ -165,12 +165,12 @@ export const queueDescribeCommand: Command = {
       if (deadLetterBlockedReason !== undefined)
         output.print(`Dead letters are blocked: ${deadLetterBlockedReason}.`);
       if (context.has('settings')) {
-        const { backoff, from, ...rest } = settings;
+        const { retry, from, ...rest } = settings;
         output.value({
           ...rest,
           deadLetterOwner,
-          backoffMs: backoff.minMs,
-          maxBackoffMs: backoff.maxMs,
+          backoffMs: retry.initialDelayMs,
+          maxBackoffMs: retry.maxDelayMs,
           from: typeof from === 'string' ? from : `-${from.agoMs}ms`,
         });
       }
@@ -271,9 +271,9 @@ function parseConfig(context: CommandContext): QueueConfig {
     attempts: integerOption(context, 'attempts', 1),
     deadLetter: context.option('dead-letter'),
     order: choiceOption(context, 'order', ['none', 'key']),
-    backoff: {
-      minMs: durationOption(context, 'backoff'),
-      maxMs: durationOption(context, 'max-backoff'),
+    retry: {
+      initialDelayMs: durationOption(context, 'backoff'),
+      maxDelayMs: durationOption(context, 'max-backoff'),
     },
     lockMs: durationOption(context, 'lock'),
     from: choiceOption(context, 'from', ['earliest', 'latest']),

@@ -51,8 +51,8 @@ const settingColumns: readonly Column<QueueView['settings']>[] = [
   { title: 'Attempts', cell: ({ attempts }) => attempts },
   {
     title: 'Backoff',
-    cell: ({ backoff: { minMs, maxMs } }) =>
-      minMs === 0 ? 'none' : `${formatAge(minMs)} to ${formatAge(maxMs)}`,
+    cell: ({ retry: { initialDelayMs, maxDelayMs } }) =>
+      initialDelayMs === 0 ? 'none' : `${formatAge(initialDelayMs)} to ${formatAge(maxDelayMs)}`,
   },
   { title: 'Lock', cell: ({ lockMs }) => formatAge(lockMs) },
   { title: 'Order', cell: ({ order }) => order },

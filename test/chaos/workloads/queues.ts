@@ -34,7 +34,7 @@ export async function startQueueWorkload(context: WorkloadContext): Promise<Runn
     topics: [topic],
     order: 'key',
     lockMs,
-    backoff: { minMs: 50, maxMs: 200 },
+    retry: { initialDelayMs: 50, maxDelayMs: 200 },
     deadLetter,
     config: { 'share.session.timeout.ms': 5_000 },
   });

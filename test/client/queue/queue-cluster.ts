@@ -23,7 +23,7 @@ export async function startQueue(config: Omit<QueueConfig, 'topics'> = {}, broke
       topics: ['jobs'],
       deadLetter: 'dead',
       lockMs: 1_000,
-      backoff: { minMs: 10 },
+      retry: { initialDelayMs: 10 },
       ...config,
     }),
   );

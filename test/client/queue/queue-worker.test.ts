@@ -51,22 +51,6 @@ describe('QueueWorker.run', () => {
     expect(await q.describe()).toMatchObject({ dead: 0 });
   });
 
-  it('aborts a job whose leader dies, and receives it again from the next', async () => {
-    const q = await startQueue({}, 3);
-    await q.send('a');
-    const signals: AbortSignal[] = [];
-    void q.client
-      .queue('mail')
-      .run((_job, signal) => (signals.push(signal) === 1 ? q.pause(60_000) : undefined), {
-        concurrency: 2,
-      });
-    await q.until(() => signals.length === 1);
-    const { partitions } = await q.run(q.client.admin.describeTopic('jobs'));
-    q.cluster.node(partitions[0]?.leader ?? 0)?.kill();
-    await q.drained();
-    expect(signals.map(({ aborted }) => aborted)).toEqual([true, false]);
-  });
-
   it('keeps a job that crashes workers from using up the attempts of jobs from other leaders', async () => {
     const q = await startQueue({ attempts: 3 }, 3);
     await q.send('poison', 'a', 'b', 'c');

@@ -52,6 +52,6 @@ export const queueMutants: readonly Mutant[] = [
     name: 'queue/never-expire-locks',
     rule: 'L12',
     breaks: 'A record stays with a worker that has vanished.',
-    patches: [{ file, find: 'this.#time.nowMs + this.#policy.lockMs', replace: 'Infinity' }],
+    patches: [{ file, find: 'this.#time.nowMs + lockMs', replace: 'Infinity' }],
   },
 ];

@@ -19,6 +19,6 @@ describe('queue settings', () => {
   it('keep dependent values consistent', () => {
     expect(
       read({ 'queue.backoff.min.ms': '90000', 'share.session.timeout.ms': '1500' }),
-    ).toMatchObject({ backoff: { maxMs: 90_000 }, heartbeatIntervalMs: 500 });
+    ).toMatchObject({ retry: { maxDelayMs: 90_000 }, heartbeatIntervalMs: 500 });
   });
 });

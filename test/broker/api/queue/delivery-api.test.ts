@@ -40,7 +40,7 @@ async function setUp(brokers: number, config: QueueConfig) {
   await run(
     client.admin.createQueue({
       name: 'mail',
-      backoff: { minMs: 0, maxMs: 0 },
+      retry: { initialDelayMs: 0, maxDelayMs: 0 },
       ...config,
       topics: [topic],
     }),

@@ -4,6 +4,7 @@ import {
   type ScannedRecord,
   SharePartition,
 } from '../../../../broker/queue/core/share-partition.ts';
+import { halfOf, SuspectGroup } from '../../../../broker/queue/core/suspect-group.ts';
 import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
 import { producerId } from '../../../../proto/model/ids.ts';
 import { offset, producerEpoch } from '../../../../proto/model/offset.ts';
@@ -42,7 +43,12 @@ class Fixture {
   }
 
   take(memberId = 'a', maxRecords = 1_000): number[] {
-    const suspects = this.share.reserveSuspect(memberId);
+    const { count, group = new SuspectGroup() } = this.share.holdingsOf(memberId);
+    const suspects = this.share.reserveSuspects(
+      { memberId, maxRecords },
+      group,
+      halfOf(count + maxRecords),
+    );
     const offsets = suspects.length > 0 ? suspects : this.share.reserve({ memberId, maxRecords });
     this.share.acquire(offsets);
     return offsets;
@@ -162,7 +168,7 @@ describe('acknowledgement', () => {
 
 describe('retries', () => {
   it('back off exponentially, and end in a dead letter with the last reason', () => {
-    const queue = new Fixture(plain(1), { backoff: { minMs: 100, maxMs: 300 } });
+    const queue = new Fixture(plain(1), { retry: { initialDelayMs: 100, maxDelayMs: 300 } });
     queue.take();
     for (const [waitMs, delayMs] of [[100], [200], [300], [7, 7]] as const) {
       queue.ack(0, 'release', { delayMs });

@@ -60,6 +60,7 @@ export class RawWorker {
       maxRecords: 0,
       maxBytes: 0,
       maxWaitMs: 0,
+      lost: [],
       ...limits,
     };
     const response = await this.#call(deliveryService.receive, request, request.maxWaitMs);

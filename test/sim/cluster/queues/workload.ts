@@ -95,7 +95,7 @@ export class SimQueues {
       deadLetter: queueTopics.dead,
       lockMs,
       attempts: choose(this.#random, [1, 3, 5]),
-      backoff: { minMs: choose(this.#random, [0, 50]), maxMs: 200 },
+      retry: { initialDelayMs: choose(this.#random, [0, 50]), maxDelayMs: 200 },
       delays: true,
       order: this.#plan.isOrdered ? 'key' : 'none',
     });

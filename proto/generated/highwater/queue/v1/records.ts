@@ -188,6 +188,14 @@ export interface ShareRunValue {
   readonly deadReason?: string | undefined;
   /** Set if an unfinished transaction has accepted the records. */
   readonly producer?: ShareProducer | undefined;
+  /** The member ID of the worker that has `delivery`. Absent if it is the last one named in the block. */
+  readonly worker?: string | undefined;
+  /** Unless 0, a worker holds the records, and may reclaim them with this number from a new leader. */
+  readonly delivery: number;
+  /** How many suspects a worker may hold together with these. 0 until one has vanished with suspects. */
+  readonly suspectLimit: number;
+  /** The stack trace for the dead letters. */
+  readonly deadStack?: string | undefined;
 }
 
 export const ShareRunValue = {
@@ -200,6 +208,10 @@ export const ShareRunValue = {
     if (message.keyHash !== 0) writeVarint64(writer.uint32(48), 'uint64', message.keyHash);
     if (message.deadReason !== undefined) writer.uint32(58).string(message.deadReason);
     if (message.producer !== undefined) ShareProducer.write(message.producer, writer.uint32(66).fork()).ldelim();
+    if (message.worker !== undefined) writer.uint32(74).string(message.worker);
+    if (message.delivery !== 0) writer.uint32(80).uint32(message.delivery);
+    if (message.suspectLimit !== 0) writer.uint32(88).uint32(message.suspectLimit);
+    if (message.deadStack !== undefined) writer.uint32(98).string(message.deadStack);
     return writer;
   },
   encode(message: ShareRunValue): readonly Uint8Array[] {
@@ -214,6 +226,10 @@ export const ShareRunValue = {
     let keyHash_: number = 0;
     let deadReason_: string | undefined = undefined;
     let producer_: ShareProducer | undefined = undefined;
+    let worker_: string | undefined = undefined;
+    let delivery_: number = 0;
+    let suspectLimit_: number = 0;
+    let deadStack_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -225,11 +241,15 @@ export const ShareRunValue = {
         case 48: keyHash_ = readVarint64(reader, 'uint64', 'key_hash'); break;
         case 58: deadReason_ = countValue(reader.string()); break;
         case 66: producer_ = ShareProducer.read(reader, beginNested(reader)); break;
+        case 74: worker_ = countValue(reader.string()); break;
+        case 80: delivery_ = reader.uint32(); break;
+        case 88: suspectLimit_ = reader.uint32(); break;
+        case 98: deadStack_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { index: index_, count: count_, attempts: attempts_, abandonments: abandonments_, dueMs: dueMs_, keyHash: keyHash_, deadReason: deadReason_, producer: producer_ };
+    return { index: index_, count: count_, attempts: attempts_, abandonments: abandonments_, dueMs: dueMs_, keyHash: keyHash_, deadReason: deadReason_, producer: producer_, worker: worker_, delivery: delivery_, suspectLimit: suspectLimit_, deadStack: deadStack_ };
   },
   decode(bytes: Uint8Array): ShareRunValue {
     return decodeMessage('ShareRunValue', bytes, (reader) => ShareRunValue.read(reader, reader.len));
