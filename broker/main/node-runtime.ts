@@ -37,11 +37,11 @@ import type { Authenticator } from '../security/authenticator.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
   type Certificates,
+  httpTls,
   listenerTls,
   type NodeCertificates,
   namedListenerTls,
   openCertificates,
-  usesHttps,
 } from '../security/certificates.ts';
 import type { InspectionWorker } from '../storage/compression/batch-inspector.ts';
 import { InspectionThreads } from '../storage/compression/node/inspection-threads.ts';
@@ -151,6 +151,7 @@ export function createNodeRuntime(
       logger,
       clock,
       isSharedWithClients: isSharedWithClients(config),
+      peerNames: config.tlsPeerNames,
       connectionLimits: shares.link,
     }),
     createRpcServer: (isReady, authenticate) =>
@@ -166,8 +167,7 @@ export function createNodeRuntime(
     reload() {
       for (const listener of reloadListeners) listener();
     },
-    createHttpServer: () =>
-      createHttpServer(logger, shares.http, usesHttps(config) ? tls : undefined),
+    createHttpServer: () => createHttpServer(logger, shares.http, httpTls(certificates, config)),
     bootId: bootId(),
     inspectionWorker: new InspectionThreads(),
     logLimits: shares.logs,

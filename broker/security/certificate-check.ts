@@ -5,10 +5,10 @@
  * Each check returns a description of the problem, or undefined if there is none.
  */
 import { X509Certificate } from 'node:crypto';
-import { isCertifiedFor } from '../../proto/link/node/certificate-checks.ts';
+import { hasPeerName, isCertifiedFor } from '../../proto/link/node/certificate-checks.ts';
 import { type Address, isLoopback, isWildcardAddress } from '../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
-import { type CertificatePath, isValidAt } from './certificate-path.ts';
+import { type CertificatePath, findSharedAuthority, isValidAt } from './certificate-path.ts';
 
 /** A host name that the certificate must cover, and the setting that it comes from. */
 type RequiredHost = readonly [setting: string, host: string];
@@ -43,15 +43,26 @@ export function checkClientHost(pem: Buffer, config: NodeConfig): string | undef
   ]);
 }
 
+/** Checks that the peer port would refuse the certificates of the clients' CA. */
+export function checkClientCa(
+  clientCa: Buffer | undefined,
+  ca: Buffer | undefined,
+): string | undefined {
+  const shared = clientCa && ca && findSharedAuthority(clientCa, ca);
+  if (shared === undefined) return undefined;
+  return `tls-ca also trusts ${shared.subject.replaceAll('\n', ',')} from tls-client-ca, so clients could act as nodes; give clients a separate root, or set tls-peer-names instead of tls-client-ca`;
+}
+
 /** Whether any listener asks its clients for a certificate. */
 export function usesClientCertificates(config: NodeConfig): boolean {
   return (
     config.requiresClientCertificates ||
+    config.consoleRequiresCertificate ||
     config.listeners.some(({ transport }) => transport === 'mtls')
   );
 }
 
-/** True if clients with restricted roles hold certificates from the same CA as the nodes. */
+/** True if clients with restricted roles may hold certificates from the same CA as the nodes. */
 export function isSharedWithClients(config: NodeConfig): boolean {
   return config.requiresAuthentication && usesClientCertificates(config);
 }
@@ -77,6 +88,8 @@ function checkTrustAndUsage(
   const leaf = new X509Certificate(pem);
   if (!isTrusted)
     return `tls-cert (issuer ${leaf.issuer}) is not signed by any CA in tls-ca; if tls-ca holds an intermediate, add its root too`;
+  if (!hasPeerName(leaf, config.tlsPeerNames))
+    return `the names of tls-cert (${leaf.subjectAltName ?? 'none'}) are not in tls-peer-names, so other nodes would refuse it`;
   const usages = leaf.toLegacyObject().ext_key_usage;
   const fix = 'tls-cert must have extendedKeyUsage=serverAuth,clientAuth';
   if (usages === undefined && isSharedWithClients(config))

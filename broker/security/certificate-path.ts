@@ -34,6 +34,19 @@ export function findCertificatePath(
   return { certificates: valid ?? ranked[0] ?? [leaf], isTrusted: trusted.length > 0 };
 }
 
+/** Finds a CA in `bundle` that `authorities` also vouch for, because they list its key or signed it. */
+export function findSharedAuthority(
+  bundle: Buffer,
+  authorities: Buffer,
+): X509Certificate | undefined {
+  const trusted = parsePem(authorities);
+  const keyOf = ({ publicKey }: X509Certificate) =>
+    publicKey.export({ type: 'spki', format: 'pem' });
+  return parsePem(bundle).find((own) =>
+    trusted.some((other) => keyOf(own) === keyOf(other) || isSignedBy(own, other)),
+  );
+}
+
 export function earliestExpiryMs(certificates: Path): number {
   return Math.min(...certificates.map(({ validTo }) => Date.parse(validTo)));
 }

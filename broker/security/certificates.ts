@@ -18,7 +18,12 @@ import {
   type ServerTls,
   validateCaCertificate,
 } from '../../proto/runtime/node/tls.ts';
-import { checkClientHost, checkNodeCertificate } from './certificate-check.ts';
+import {
+  checkClientCa,
+  checkClientHost,
+  checkNodeCertificate,
+  isSharedWithClients,
+} from './certificate-check.ts';
 import { type CertificatePath, earliestExpiryMs, findCertificatePath } from './certificate-path.ts';
 import { type Reloadable, reloadable } from './reloadable.ts';
 
@@ -27,6 +32,8 @@ export interface Certificates {
   readonly key: Buffer;
   /** The CA bundle from `tls-ca`. Without it, nodes do not authenticate each other. */
   readonly ca: Buffer | undefined;
+  /** The CA bundle from `tls-client-ca`, which the peer port does not trust. */
+  readonly clientCa?: Buffer | undefined;
   /** The earliest expiry on the path from the node's certificate to its root. */
   readonly expiresMs: number;
 }
@@ -69,20 +76,40 @@ export function openCertificates(
     },
   });
   warnIfHostMismatch(certificates.current.cert, config, logger);
+  if (
+    isSharedWithClients(config) &&
+    config.tlsClientCa === undefined &&
+    config.tlsPeerNames.length === 0
+  )
+    logger.warn(
+      'ca-shared-with-clients',
+      'Clients and nodes share tls-ca, so a client certificate that also allows server use has full control through the peer port. Set tls-client-ca or tls-peer-names.',
+    );
   return certificates;
 }
 
-/** HTTP on loopback stays plaintext: it crosses no network, and local tools then need no CA. */
+/**
+ * HTTP on loopback stays plaintext unless the console needs certificates: it crosses no network, and
+ * local tools then need no CA.
+ */
 export function usesHttps(config: NodeConfig): boolean {
-  return config.tlsCert !== undefined && !isLoopback(config.httpListen.host);
+  return (
+    config.tlsCert !== undefined &&
+    (config.consoleRequiresCertificate || !isLoopback(config.httpListen.host))
+  );
 }
 
-/** TLS options for the client and HTTP listeners. */
+/**
+ * TLS options for the client and HTTP listeners. They trust the nodes' CA too, because the web console
+ * connects with its node's certificate.
+ */
 export function listenerTls(certificates: NodeCertificates, isMutual: boolean): ReloadableTls {
-  const toServerTls = ({ cert, key, ca }: Certificates): ServerTls => ({
+  const toServerTls = ({ cert, key, ca, clientCa }: Certificates): ServerTls => ({
     cert,
     key,
-    ...(ca && isMutual ? { clientCa: ca } : {}),
+    ...(ca && isMutual
+      ? { clientCa: clientCa ? Buffer.concat([ca, Buffer.from('\n'), clientCa]) : ca }
+      : {}),
   });
   return {
     get current() {
@@ -90,6 +117,18 @@ export function listenerTls(certificates: NodeCertificates, isMutual: boolean): 
     },
     onReload: (listener) => certificates.onChange((next) => listener(toServerTls(next))),
   };
+}
+
+/** TLS options for the HTTP listener, or undefined if it is in plaintext. */
+export function httpTls(
+  certificates: NodeCertificates | undefined,
+  config: NodeConfig,
+): ReloadableTls | undefined {
+  if (certificates === undefined || !usesHttps(config)) return undefined;
+  return listenerTls(
+    certificates,
+    config.requiresClientCertificates || config.consoleRequiresCertificate,
+  );
 }
 
 /** TLS options by listener name, undefined for those in plaintext. */
@@ -119,6 +158,11 @@ function checkTlsSettings(config: NodeConfig): string | undefined {
   const { tlsCert, tlsKey, tlsCa, peerListen, insecureListen } = config;
   if ((tlsCert === undefined) !== (tlsKey === undefined))
     return 'tls-cert and tls-key must be set together';
+  if (tlsCa === undefined) {
+    if (config.tlsClientCa !== undefined) return 'tls-client-ca requires tls-ca';
+    if (config.tlsPeerNames.length > 0) return 'tls-peer-names requires tls-ca';
+    if (config.consoleRequiresCertificate) return 'console-client-auth=required requires tls-ca';
+  }
   if (tlsCert === undefined)
     return tlsCa === undefined ? undefined : 'tls-ca requires tls-cert and tls-key';
   if (tlsCa !== undefined || isLoopback(peerListen.host) || insecureListen) return undefined;
@@ -133,13 +177,16 @@ function readCertificates(
   let files: Omit<Certificates, 'expiresMs'>;
   let path: CertificatePath;
   let keyMatches: boolean;
+  let clientCaProblem: string | undefined;
   try {
     files = {
       cert: readFile(config.tlsCert),
       key: readFile(config.tlsKey),
       ca: config.tlsCa === undefined ? undefined : readFile(config.tlsCa),
+      clientCa: config.tlsClientCa === undefined ? undefined : readFile(config.tlsClientCa),
     };
-    if (files.ca !== undefined) validateCaCertificate(files.ca);
+    for (const ca of [files.ca, files.clientCa]) if (ca !== undefined) validateCaCertificate(ca);
+    clientCaProblem = checkClientCa(files.clientCa, files.ca);
     // With a malformed chain, grpc-js would silently drop every new connection.
     checkChain(files.cert);
     keyMatches = new X509Certificate(files.cert).checkPrivateKey(createPrivateKey(files.key));
@@ -147,12 +194,12 @@ function readCertificates(
   } catch (cause) {
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `cannot read the certificates (tls-cert, tls-key, tls-ca): ${String(cause)}`,
+      `cannot read the certificates (tls-cert, tls-key, tls-ca, tls-client-ca): ${String(cause)}`,
       { cause },
     );
   }
   const problem = keyMatches
-    ? checkNodeCertificate(files.cert, path, config, nowMs)
+    ? (clientCaProblem ?? checkNodeCertificate(files.cert, path, config, nowMs))
     : 'tls-key does not match the certificate in tls-cert';
   if (problem !== undefined) throw new HighwaterError('INVALID_CONFIG', problem);
   return { ...files, expiresMs: earliestExpiryMs(path.certificates) };
@@ -169,9 +216,7 @@ function warnIfHostMismatch(cert: Buffer, config: NodeConfig, logger: Logger): v
 }
 
 function areEqual(a: Certificates, b: Certificates): boolean {
-  return (
-    a.cert.equals(b.cert) &&
-    a.key.equals(b.key) &&
-    (a.ca === b.ca || (b.ca !== undefined && a.ca?.equals(b.ca) === true))
+  return (['cert', 'key', 'ca', 'clientCa'] as const).every(
+    (file) => a[file]?.toString() === b[file]?.toString(),
   );
 }

@@ -10,6 +10,7 @@ import { limits } from './limits.ts';
 import { listenerSyntax, parseListeners } from './listeners.ts';
 import {
   formatSettingError,
+  listItems,
   type SettingDefinition,
   type SettingDescription,
   type SettingType,
@@ -275,12 +276,26 @@ const definitions = {
   'tls-ca': define(
     credentialPath,
     '',
-    'CA certificates (PEM) for verifying nodes and clients. Without it, peer links are not encrypted.',
+    'CA certificates (PEM) for verifying nodes. Clients may use them too. Without it, peer links are not encrypted.',
+  ),
+  'tls-client-ca': define(
+    credentialPath,
+    '',
+    'CA certificates (PEM) for clients only. The peer port refuses what they sign.',
+  ),
+  'tls-peer-names': define(
+    {
+      kind: 'text',
+      pattern: /^$|^(\*\.)?[\w.:-]+(,(\*\.)?[\w.:-]+)*$/,
+      expected: 'comma-separated host names, IP addresses or patterns such as *.example.org',
+    },
+    '',
+    'If set, the peer port accepts only certificates that have one of these subject alternative names.',
   ),
   'tls-client-auth': define(
     oneOf('required', 'none'),
     'required',
-    'Whether clients must present a certificate signed by tls-ca. Nodes always must.',
+    'Whether clients must present a certificate signed by tls-client-ca or tls-ca. Nodes always must.',
   ),
   'tokens-file': define(
     credentialPath,
@@ -355,6 +370,11 @@ const definitions = {
     oneOf('auto', 'on', 'off'),
     'auto',
     'Whether to serve the web console on http-listen. auto enables it on loopback, and on other addresses only with both authentication and insecure-listen.',
+  ),
+  'console-client-auth': define(
+    oneOf('required', 'none'),
+    'none',
+    'Whether browsers must present a client certificate before they can sign in. If so, http-listen uses HTTPS even on loopback.',
   ),
   'console-read-only': define(
     { kind: 'boolean' },
@@ -470,6 +490,8 @@ function toConfig(text: (name: SettingName) => string) {
     tlsCert: path('tls-cert'),
     tlsKey: path('tls-key'),
     tlsCa: path('tls-ca'),
+    tlsClientCa: path('tls-client-ca'),
+    tlsPeerNames: listItems(text('tls-peer-names')),
     requiresClientCertificates: text('tls-ca') !== '' && text('tls-client-auth') === 'required',
     tokensFile: path('tokens-file'),
     superUser: parseSuperUser(text('super-user'), text('super-user-password')),
@@ -482,6 +504,7 @@ function toConfig(text: (name: SettingName) => string) {
     saslSessionMs: number('sasl-session-ms'),
     oidc: parseOidc(text),
     console: text('console') as 'auto' | 'on' | 'off',
+    consoleRequiresCertificate: text('console-client-auth') === 'required',
     consoleReadOnly: text('console-read-only') === 'true',
     insecureListen: text('insecure-listen') === 'true',
     described: describeSettings(text),

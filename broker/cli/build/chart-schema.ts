@@ -36,7 +36,7 @@ const values = {
   replicas: integer(1, 1000),
   controllers: oneOf(1, 3, 5),
   heldPods: listOf(integer(0, 999)),
-  tls: objectOf({ enabled: flag, secretName: optionalName }),
+  tls: objectOf({ enabled: flag, secretName: optionalName, clientCaSecretName: optionalName }),
   auth: objectOf({
     enabled: flag,
     superUser: matching(/^[^:*]{1,255}$/),

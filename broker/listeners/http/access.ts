@@ -26,7 +26,7 @@ export function consoleAccess(config: NodeConfig): ConsoleAccess {
   const requiresToken = config.requiresAuthentication;
   if (config.console === 'off')
     return { kind: 'off', reason: 'the web console is disabled by console=off' };
-  // Exposing the console is opt-in: it does not require client certificates, and without TLS it
+  // Exposing the console is opt-in: by default it needs no client certificate, and without TLS it
   // sends tokens and records in plaintext.
   if (
     config.console === 'auto' &&
@@ -58,6 +58,16 @@ export function describeCaller(request: IncomingMessage): HttpCaller {
   };
 }
 
+/** Explains why `console-client-auth` keeps a browser out, or returns undefined. */
+export function certificateRefusal(
+  config: NodeConfig,
+  request: IncomingMessage,
+): string | undefined {
+  return config.consoleRequiresCertificate && verifiedSubject(request) === undefined
+    ? 'the web console needs a trusted client certificate, because console-client-auth is required'
+    : undefined;
+}
+
 /** Throws unless the request may use the console's API. */
 export function checkConsoleRequest(
   config: NodeConfig,
@@ -71,6 +81,8 @@ export function checkConsoleRequest(
   if (!availability.requiresToken && !isExternalHostOfNode(headers.host, config))
     requireLoopbackHost(headers.host);
   rejectOtherSites(headers);
+  const refusal = certificateRefusal(config, request);
+  if (refusal !== undefined) throw new HighwaterError('PERMISSION_DENIED', refusal);
   const caller = describeCaller(request);
   if (lacksRequiredCertificate(config, caller))
     throw new HighwaterError(

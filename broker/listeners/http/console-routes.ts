@@ -23,6 +23,7 @@ import {
   type InspectionWorker,
 } from '../../storage/compression/batch-inspector.ts';
 import {
+  certificateRefusal,
   checkConsoleRequest,
   consoleAccess,
   httpCredentials,
@@ -70,7 +71,9 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
   const availability = consoleAccess(config);
   for (const path of ['/', '/console/'])
     server.route(path, (request, response) => {
+      const refusal = certificateRefusal(config, request);
       if (availability.kind === 'off') sendText(response, 404, `${availability.reason}\n`);
+      else if (refusal !== undefined) sendText(response, 403, `${refusal}\n`);
       else sendConsoleFile(requestPath(request), request, response);
     });
 

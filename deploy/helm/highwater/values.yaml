@@ -29,6 +29,8 @@ tls:
   enabled: true
   # A Secret with tls.crt, tls.key and ca.crt. Defaults to NAME-tls.
   secretName: ""
+  # A Secret with the ca.crt that signs client certificates. The peer port refuses them.
+  clientCaSecretName: ""
 
 auth:
   # Requires TLS.

@@ -4,8 +4,11 @@
  *
  * Peers are fully trusted, but the same CA may also sign client certificates. Every node acts as a
  * TLS server, so a certificate restricted to client use is rejected. If the CA is known to be
- * shared with clients, so is a certificate without an extended key usage.
+ * shared with clients, so is a certificate without an extended key usage. Only `peerNames` can keep
+ * out the servers of other systems that use the same CA.
  */
+
+import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import tls from 'node:tls';
 import { HighwaterError } from '../../model/errors.ts';
@@ -22,6 +25,7 @@ import {
   tlsServerOptions,
 } from '../../runtime/node/tls.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from '../wire.ts';
+import { hasPeerName } from './certificate-checks.ts';
 import { readDirectly, TcpWire } from './tcp-wire.ts';
 
 /** A node's TLS identity and trusted CA, in PEM format. */
@@ -42,6 +46,8 @@ export interface TcpNetworkOptions {
    * The CA also signs client certificates, so peer certificates must explicitly allow server use.
    */
   readonly isSharedWithClients?: boolean;
+  /** Unless this is empty, a peer certificate must have one of these names. */
+  readonly peerNames?: readonly string[];
   /** Overrides the defaults in proto/model/limits.ts. */
   readonly connectionLimits?: Pick<ConnectionLimits, 'maxConnections' | 'maxConnectionsPerAddress'>;
 }
@@ -137,7 +143,7 @@ function trackHandshakes(server: net.Server): ReadonlyMap<string, net.Socket> {
 }
 
 function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
-  const { clock, credentials, isSharedWithClients = false } = options;
+  const { clock, credentials } = options;
   const wrap = (socket: net.Socket): TcpWire =>
     new TcpWire(socket, clock, { remote: formatRemoteAddress(socket), isOpen: true });
   const onSocket = (socket: net.Socket): void => {
@@ -159,8 +165,9 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
       handshakeTimeout: limits.maxLinkHelloMs,
     },
     (socket) => {
-      if (allowsServerAuth(socket.getPeerCertificate()) ?? !isSharedWithClients) onSocket(socket);
-      else reject(socket, 'the peer certificate lacks the serverAuth extended key usage');
+      const problem = checkPeerCertificate(socket.getPeerCertificate(), options);
+      if (problem === undefined) onSocket(socket);
+      else reject(socket, problem);
     },
   );
   server.on('tlsClientError', (error, socket) => {
@@ -169,6 +176,17 @@ function createServer(options: TcpNetworkOptions, accept: Accept): net.Server {
     else socket.destroy();
   });
   return server;
+}
+
+/** Explains why a certificate from the right CA is not a node's, or returns undefined. */
+function checkPeerCertificate(
+  certificate: tls.PeerCertificate,
+  { isSharedWithClients = false, peerNames = [] }: TcpNetworkOptions,
+): string | undefined {
+  if (!(allowsServerAuth(certificate) ?? !isSharedWithClients))
+    return 'the peer certificate lacks the serverAuth extended key usage';
+  if (hasPeerName(new X509Certificate(certificate.raw), peerNames)) return undefined;
+  return `the names of the peer certificate (${certificate.subjectaltname ?? 'none'}) are not in tls-peer-names`;
 }
 
 /** `serverAuth` and `anyExtendedKeyUsage`. */

@@ -24,6 +24,7 @@ const variants = [
   [`--set=replicas=1,controllers=1,${insecure}`],
   [
     `--set=${nodePorts},external.security=mtls,ipv6=true,scheduling.separateNodes=preferred`,
+    '--set=tls.clientCaSecretName=clients,settings.console-client-auth=required',
     '--set=remoteStorage.url=s3://bucket/prefix?region=eu-west-1,remoteStorage.secretName=s3',
   ],
 ];
@@ -48,6 +49,7 @@ describe('the Helm chart', () => {
     [`${insecure},networkPolicy.enabled=false`, 'anyone who reaches the peer port'],
     ['tls.enabled=false', 'auth.enabled requires tls.enabled'],
     [`${insecure},${nodePorts}`, 'external.enabled requires auth.enabled'],
+    [`${insecure},tls.clientCaSecretName=clients`, 'require tls.enabled'],
     ['external.enabled=true', 'requires external.domain'],
     [`${nodePorts},external.firstNodePort=32766`, 'the last node port would be 32769'],
     [`${nodePorts},external.sourceRanges={10.0.0.0/8}`, 'cannot restrict a NodePort'],

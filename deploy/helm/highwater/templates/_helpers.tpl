@@ -59,6 +59,10 @@ tls-cert: /run/secrets/highwater/tls/tls.crt
 tls-key: /run/secrets/highwater/tls/tls.key
 tls-ca: /run/secrets/highwater/tls/ca.crt
 tls-client-auth: none
+tls-peer-names: "*.{{ include "highwater.podDomain" . }}"
+{{- if .Values.tls.clientCaSecretName }}
+tls-client-ca: /run/secrets/highwater/client-ca/ca.crt
+{{- end }}
 {{- end }}
 {{- if .Values.auth.enabled }}
 super-user: {{ .Values.auth.superUser | quote }}

@@ -118,6 +118,9 @@ spec:
             {{- if .Values.tls.enabled }}
             - { name: tls, mountPath: /run/secrets/highwater/tls, readOnly: true }
             {{- end }}
+            {{- if .Values.tls.clientCaSecretName }}
+            - { name: client-ca, mountPath: /run/secrets/highwater/client-ca, readOnly: true }
+            {{- end }}
             {{- if .Values.auth.tokensSecretName }}
             - { name: tokens, mountPath: /run/secrets/highwater/tokens, readOnly: true }
             {{- end }}
@@ -125,6 +128,10 @@ spec:
       volumes:
         - name: tls
           secret: { secretName: {{ include "highwater.tlsSecret" . }} }
+        {{- with .Values.tls.clientCaSecretName }}
+        - name: client-ca
+          secret: { secretName: {{ quote . }}, items: [{ key: ca.crt, path: ca.crt }] }
+        {{- end }}
         {{- with .Values.auth.tokensSecretName }}
         - name: tokens
           secret: { secretName: {{ quote . }} }

@@ -21,6 +21,9 @@
 {{- if and .auth.enabled (not .tls.enabled) }}
   {{- fail "auth.enabled requires tls.enabled; for a test cluster, set both to false" }}
 {{- end }}
+{{- if and (or .tls.clientCaSecretName (eq (dig "console-client-auth" "" .settings) "required")) (not .tls.enabled) }}
+  {{- fail "tls.clientCaSecretName and settings.console-client-auth require tls.enabled" }}
+{{- end }}
 {{- $oidc := compact (values (pick .settings "oidc-issuer" "oidc-audience" "oidc-jwks-url")) }}
 {{- if and $oidc (lt (len $oidc) 3) }}
   {{- fail "settings: oidc-issuer, oidc-audience and oidc-jwks-url must be set together" }}
