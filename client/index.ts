@@ -14,7 +14,12 @@ export {
 export type { NodeId, PartitionNumber, TopicPartition } from '../proto/model/ids.ts';
 export type { LockGuard } from '../proto/model/locks.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
-export type { QueueSettings } from '../proto/model/queue-settings.ts';
+export type {
+  QueueRate,
+  QueueSettingName,
+  QueueSettings,
+  QueueSettingValue,
+} from '../proto/model/queue-settings.ts';
 export type { Quota, QuotaLimits } from '../proto/model/quotas.ts';
 export type {
   EffectiveTopicConfig,
@@ -134,6 +139,8 @@ export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/p
 export type { Receipt } from './producer/receipt.ts';
 export type { Transaction, TransactionalConsumer } from './producer/transaction.ts';
 export type { Job, JobControls, JobRetryOptions } from './queue/job.ts';
+export type { JobRef } from './queue/job-id.ts';
+export type { JobInfo, JobPage, JobQuery, JobState } from './queue/job-list.ts';
 export type {
   JobCounts,
   QueueAdmin,
@@ -143,7 +150,7 @@ export type {
   QueueSummary,
   QueueWorkerInfo,
 } from './queue/queue-admin.ts';
-export type { QueueConfig, QueueSettingValue } from './queue/queue-config.ts';
+export type { QueueConfig, StoredQueueConfig } from './queue/queue-config.ts';
 export type {
   JobHandler,
   QueueRunOptions,

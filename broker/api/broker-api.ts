@@ -114,7 +114,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     admin,
     access: new AccessApi({ ...dependencies, admin }),
     nodes: new NodeApi(dependencies),
-    queues: new QueueAdminApi({ ...dependencies, progress }),
+    queues: new QueueAdminApi({ ...dependencies, admin, progress }),
     queueMembership: new QueueMembershipApi(dependencies),
   };
 }

@@ -160,6 +160,31 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../../client/cli/commands/queue.ts')).queueAlterCommand,
   },
   {
+    name: 'queue pause',
+    summary: 'Stop delivering the jobs of a queue.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queuePauseCommand,
+  },
+  {
+    name: 'queue resume',
+    summary: 'Let a paused queue deliver jobs again.',
+    load: async () => (await import('../../client/cli/commands/queue.ts')).queueResumeCommand,
+  },
+  {
+    name: 'queue jobs',
+    summary: 'List the running, delayed or dead jobs of a queue.',
+    load: async () => (await import('../../client/cli/commands/jobs.ts')).queueJobsCommand,
+  },
+  {
+    name: 'queue retry',
+    summary: 'Run one delayed or dead job now.',
+    load: async () => (await import('../../client/cli/commands/jobs.ts')).queueRetryCommand,
+  },
+  {
+    name: 'queue cancel',
+    summary: 'Discard one waiting, running or dead job.',
+    load: async () => (await import('../../client/cli/commands/jobs.ts')).queueCancelCommand,
+  },
+  {
     name: 'queue redrive',
     summary: 'Send dead letters back to their queue.',
     load: async () => (await import('../../client/cli/commands/queue.ts')).queueRedriveCommand,

@@ -13,12 +13,12 @@ import {
   parseAcl,
   parseNamePattern,
 } from '../../proto/model/acls.ts';
-import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import { deadLetterHeaderPrefix, toRedriveHeaders } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { quotaLimitNames } from '../../proto/model/quotas.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';
-import { listQueues } from './queue-pages.ts';
+import { listJobs, listQueues } from './queue-pages.ts';
 import { deadLetterSource, maxDecodedHeaders, type OpenBatch, readRecord } from './record-pages.ts';
 import type { RequestFields } from './request-fields.ts';
 import { listTransactions } from './transaction-pages.ts';
@@ -48,6 +48,7 @@ export const queries: Readonly<Record<string, Operation>> = {
     toGroupView(await groups.describe(fields.required('group'), limits)),
   queues: listQueues,
   queue: ({ admin }, fields, limits) => admin.describeQueue(fields.required('name'), limits),
+  jobs: listJobs,
   transactions: listTransactions,
   transaction: ({ transactions }, fields, limits) =>
     transactions.describe(fields.required('id'), limits),
@@ -111,6 +112,22 @@ export const actions: Readonly<Record<string, Operation>> = {
   'preview-reset': resetGroup(true),
   'reset-group': resetGroup(false),
   'delete-group': ({ groups }, fields, limits) => groups.delete(fields.required('group'), limits),
+  'pause-queue': ({ admin }, fields, limits) => admin.pauseQueue(fields.required('name'), limits),
+  'resume-queue': ({ admin }, fields, limits) => admin.resumeQueue(fields.required('name'), limits),
+  'set-queue-rate': ({ admin }, fields, limits) =>
+    admin.alterQueue(
+      fields.required('name'),
+      {
+        rate: fields.has('limit')
+          ? { limit: fields.integer('limit'), intervalMs: fields.integer('intervalMs') }
+          : null,
+      },
+      limits,
+    ),
+  'cancel-job': ({ admin }, fields, limits) =>
+    admin.cancelJob(fields.required('name'), fields.required('job'), limits),
+  'retry-job': ({ admin }, fields, limits) =>
+    admin.retryJob(fields.required('name'), fields.required('job'), limits),
   'redrive-queue': ({ admin }, fields, limits) =>
     admin.redriveQueue(fields.required('name'), { limit: fields.integer('limit') }, limits),
   'abort-transaction': ({ transactions }, fields, limits) =>
@@ -175,7 +192,10 @@ async function produce(
   }
 }
 
-/** Copies a dead letter to the partition that it came from, without its dead-letter headers. */
+/**
+ * Copies a dead letter to the partition that it came from. A queue's letter is retried as its dead job,
+ * so that a later redrive does not run it again.
+ */
 async function sendBack(
   client: Client,
   fields: RequestFields,
@@ -190,12 +210,20 @@ async function sendBack(
       'INVALID_REQUEST',
       `cannot send back the record at offset ${letter.offset}: it needs ${deadLetterHeaderPrefix}topic and .partition headers, and at most ${maxDecodedHeaders} headers in total`,
     );
+  const topic = fields.required('topic');
+  const group = headers
+    .find(({ key }) => key === `${deadLetterHeaderPrefix}group`)
+    ?.value?.toString();
+  const queue = (await client.admin.listQueues(limits)).find(({ name }) => name === group);
+  if (queue?.settings.deadLetter === topic && queue.settings.topics.includes(source.topic)) {
+    const job = { topic, partition: fields.integer('partition'), offset: BigInt(letter.offset) };
+    const copy = await client.admin.retryJob(queue.name, job, limits);
+    return { ...copy, offset: String(copy.offset) };
+  }
   return produce(client, limits, {
     ...source,
     key: letter.key(),
     value: letter.value(),
-    headers: headers
-      .filter(({ key }) => !key.startsWith(deadLetterHeaderPrefix))
-      .map(({ key, value }) => [key, value]),
+    headers: toRedriveHeaders(headers),
   });
 }

@@ -1,7 +1,12 @@
 /** The web console's queries about queues. */
 
-import type { Client, RequestOptions } from '../../client/index.ts';
-import type { QueueRow, QueuesResponse, QueueView } from '../../proto/console/messages.ts';
+import type { Client, JobState, RequestOptions } from '../../client/index.ts';
+import type {
+  JobsResponse,
+  QueueRow,
+  QueuesResponse,
+  QueueView,
+} from '../../proto/console/messages.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { RequestFields } from './request-fields.ts';
 
@@ -10,6 +15,7 @@ const maxQueues = 24;
 /** Three rounds of this concurrency and timeout fit in the time allowed for a request. */
 const concurrency = 8;
 const describeTimeoutMs = 1_500;
+const jobsPerPage = 20;
 
 export async function listQueues(
   { admin }: Client,
@@ -33,7 +39,36 @@ export async function listQueues(
   return { count: matches.length, queues: [...rows.values()] };
 }
 
+export async function listJobs(
+  { admin }: Client,
+  fields: RequestFields,
+  limits: RequestOptions,
+): Promise<JobsResponse> {
+  // The client validates the state.
+  const query = {
+    state: fields.required('state') as JobState,
+    from: fields.text('from') || undefined,
+    limit: jobsPerPage,
+  };
+  const { jobs, next } = await admin.listJobs(fields.required('name'), query, limits);
+  return {
+    next,
+    jobs: jobs.map(({ key, value, offset, ...job }) => ({
+      ...job,
+      offset: String(offset),
+      keyPreview: preview(key, 40),
+      valuePreview: preview(value, 160),
+    })),
+  };
+}
+
+function preview(field: Buffer | null, maxBytes: number): string {
+  if (field === null) return '';
+  return field.toString('utf8', 0, maxBytes) + (field.length > maxBytes ? '…' : '');
+}
+
 function toRow({
+  settings: { paused },
   name,
   workers,
   ready,
@@ -42,5 +77,5 @@ function toRow({
   dead,
   oldestAgeMs,
 }: QueueView): QueueRow {
-  return { name, workerCount: workers.length, ready, inFlight, delayed, dead, oldestAgeMs };
+  return { name, paused, workerCount: workers.length, ready, inFlight, delayed, dead, oldestAgeMs };
 }

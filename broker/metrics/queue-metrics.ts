@@ -45,9 +45,14 @@ export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void
     'Dead records that a queue keeps because it cannot write to its dead-letter topic.',
     from((_, leader) => [[{}, leader.blockedDeadLetters]]),
   );
+  registry.gauge(
+    'highwater_queue_paused',
+    '1 while a queue is paused, and otherwise 0.',
+    from((_, { queue }) => [[{}, Number(queue.settings.paused)]]),
+  );
   registry.counter(
     'highwater_queue_events_total',
-    'Records of a queue, by event: delivered, accepted, retried, abandoned (the lock expired or the worker left), dead, or dropped (deleted while unfinished).',
+    'Records of a queue, by event: delivered, accepted, retried, abandoned (the lock expired or the worker left), dead, cancelled, or dropped (deleted while unfinished).',
     from((_, { share }) =>
       Object.entries<number>(share?.counters ?? {}).map(([event, count]) => [{ event }, count]),
     ),

@@ -1,6 +1,7 @@
 /** Random access to the records of a batch, so that each worker receives only its own. */
 
 import { retainedBytes, totalLength } from '../../proto/model/buffer-retention.ts';
+import { redriveHeaders } from '../../proto/model/delivery.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, setAttributes } from '../../proto/records/batch-header.ts';
 import {
@@ -29,6 +30,7 @@ export class IndexedBatch {
   /** For each record, its offset delta and its position in `#records`. */
   readonly #deltas: Uint32Array;
   readonly #starts: Uint32Array;
+  #mayBeRedriven: boolean | undefined;
 
   private constructor(header: BatchHeader, stored: Buffer, records: Buffer) {
     this.header = header;
@@ -63,6 +65,12 @@ export class IndexedBatch {
   get extraBytes(): number {
     const decompressed = this.header.compression === 0 ? 0 : retainedBytes([this.#records]);
     return objectOverheadBytes + 2 * this.#starts.byteLength + decompressed;
+  }
+
+  /** False if no record has a redrive's headers. Searching the bytes is cheaper than parsing them. */
+  get mayBeRedriven(): boolean {
+    this.#mayBeRedriven ??= this.#records.includes(redriveHeaders.group);
+    return this.#mayBeRedriven;
   }
 
   offsetAt(index: number): Offset {

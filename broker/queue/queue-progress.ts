@@ -1,5 +1,10 @@
 /** Inspects and moves a queue's position in its partitions, from any broker. The caller authorizes. */
 
+import type {
+  ChangeShareJobRequest,
+  ListShareJobsRequest,
+} from '../../proto/generated/highwater/queue/v1/records.ts';
+import type { ListJobsResponse } from '../../proto/generated/highwater/v1/queue.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
 import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
@@ -7,11 +12,13 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { leaderEpoch, type Offset, offset, type Revision } from '../../proto/model/offset.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
-import type { MetadataSource } from '../cluster/metadata-source.ts';
+import { type MetadataSource, waitForRevision } from '../cluster/metadata-source.ts';
 import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';
+import { changeJob, listJobs } from './share-jobs.ts';
 import type { ShareLeader, ShareStats } from './share-leader.ts';
 import type { ShareLeaders } from './share-leaders.ts';
 import { queueCallTimeoutMs } from './share-session.ts';
@@ -22,6 +29,7 @@ export interface QueuePartitionStats extends TopicIdPartition, ShareStats {
 }
 
 interface QueueProgressOptions {
+  readonly clock: Clock;
   readonly calls: BrokerCalls;
   readonly metadata: MetadataSource;
   readonly shareLeaders: ShareLeaders;
@@ -37,8 +45,9 @@ export class QueueProgress {
 
   constructor(options: QueueProgressOptions) {
     this.#options = options;
-    options.calls.handle(brokerMethods.describeShare, ({ share }) =>
+    options.calls.handle(brokerMethods.describeShare, ({ share, revision }, { deadlineMs }) =>
       this.#withLeader(share, async (leader) => {
+        if (revision !== undefined) await waitForRevision(options, revision, deadlineMs);
         // The counts are most needed when the log cannot be read.
         await leader.measureAge().catch(() => undefined);
         const stats = leader.stats();
@@ -46,6 +55,14 @@ export class QueueProgress {
         return stats;
       }),
     );
+    options.calls.handle(brokerMethods.listShareJobs, (request) =>
+      this.#withLeader(request.share, (leader) => listJobs(leader, request)),
+    );
+    options.calls.handle(brokerMethods.changeShareJob, async (request) => {
+      const refusal = await this.#withLeader(request.share, (leader) => changeJob(leader, request));
+      if (refusal !== undefined) throw refusal;
+      return {};
+    });
     options.calls.handle(brokerMethods.resetShare, (request) =>
       this.#withLeader(request.share, (leader) => leader.reset(request.offset).then(() => ({}))),
     );
@@ -63,8 +80,8 @@ export class QueueProgress {
     });
   }
 
-  /** Describes every partition in which the queue has a position. */
-  async describe(queue: string): Promise<QueuePartitionStats[]> {
+  /** Describes every partition in which the queue has a position, once its leader knows `revision`. */
+  async describe(queue: string, revision?: Revision): Promise<QueuePartitionStats[]> {
     const { calls, metadata } = this.#options;
     const results: QueuePartitionStats[] = [];
     await forEachConcurrent(
@@ -78,7 +95,7 @@ export class QueueProgress {
           .toLeader(
             id,
             brokerMethods.describeShare,
-            { share },
+            { share, revision },
             hasLeader ? readTimeout : { timeoutMs: 0 },
           )
           .catch((caught: unknown) => ({
@@ -89,6 +106,39 @@ export class QueueProgress {
       },
     );
     return results;
+  }
+
+  /** Whether the queue has a position in a topic. */
+  async hasStarted(queue: string, topicId: TopicId): Promise<boolean> {
+    return (await this.#list(queue)).some(({ id }) => id.topicId === topicId);
+  }
+
+  listJobs(
+    queue: string,
+    partition: TopicIdPartition,
+    page: Omit<ListShareJobsRequest, 'share'>,
+  ): Promise<ListJobsResponse> {
+    const request = { ...page, share: this.#keyOf(queue, partition) };
+    return this.#options.calls.toLeader(
+      partition,
+      brokerMethods.listShareJobs,
+      request,
+      readTimeout,
+    );
+  }
+
+  async changeJob(
+    queue: string,
+    partition: TopicIdPartition,
+    change: Omit<ChangeShareJobRequest, 'share'>,
+  ): Promise<void> {
+    const request = { ...change, share: this.#keyOf(queue, partition) };
+    await this.#options.calls.toLeader(
+      partition,
+      brokerMethods.changeShareJob,
+      request,
+      readTimeout,
+    );
   }
 
   /** Forgets the partition's state, and starts again at an offset. */

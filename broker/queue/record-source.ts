@@ -3,13 +3,13 @@
  * once, when it is scanned, however many workers share it.
  */
 
+import type { QueueImage } from '../../proto/metadata/image.ts';
 import { retainedBytes } from '../../proto/model/buffer-retention.ts';
-import { deliverAtHeader } from '../../proto/model/delivery.ts';
+import { deliverAtHeader, redriveHeaders } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicIdPartition } from '../../proto/model/ids.ts';
+import type { PartitionRef } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import type { QueueSettings } from '../../proto/model/queue-settings.ts';
 import { batchHeaders } from '../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
@@ -86,14 +86,14 @@ export class ChunkCache {
 }
 
 export class RecordSource {
-  readonly #partition: TopicIdPartition;
+  readonly #partition: PartitionRef;
   readonly #options: RecordSourceOptions;
   readonly #chunks = new Set<Chunk>();
   /** Workers that miss the same batch wait for one read of it. */
   readonly #reads = new Semaphore(1);
   #recordBytes = KiB;
 
-  constructor(partition: TopicIdPartition, options: RecordSourceOptions) {
+  constructor(partition: PartitionRef, options: RecordSourceOptions) {
     this.#partition = partition;
     this.#options = options;
   }
@@ -103,19 +103,22 @@ export class RecordSource {
     return this.#recordBytes;
   }
 
-  /** Examines some records from an offset below the last stable offset. */
+  /** Examines some records from an offset below the last stable offset, and returns the queue's jobs. */
   async scan(
     from: Offset,
-    { delays, order }: Pick<QueueSettings, 'delays' | 'order'>,
+    { name, settings: { delays, order } }: QueueImage,
   ): Promise<{ readonly records: ScannedRecord[]; readonly end: Offset }> {
     const { batches, end } = await this.#chunkAt(from, maxReadBytes);
     const records: ScannedRecord[] = [];
     let bytes = 0;
+    let examined = 0;
     for (const batch of batches) {
       const first = batch.indexFrom(from);
-      const cursor = delays || order === 'key' ? batch.cursorAt(first) : undefined;
+      const { mayBeRedriven } = batch;
+      const cursor = delays || mayBeRedriven || order === 'key' ? batch.cursorAt(first) : undefined;
       for (let index = first; index < batch.header.recordCount; index++, cursor?.next()) {
-        if (records.length === maxScannedRecords) return { records, end: batch.offsetAt(index) };
+        if (examined++ === maxScannedRecords) return { records, end: batch.offsetAt(index) };
+        if (cursor && mayBeRedriven && isRedrivenForOther(cursor, name, this.#partition)) continue;
         records.push({
           offset: batch.offsetAt(index),
           dueMs: cursor && delays ? readDueMs(cursor) : 0,
@@ -215,6 +218,21 @@ export class RecordSource {
     cache.add(chunk, this.#chunks);
     return chunk;
   }
+}
+
+/**
+ * Whether a record is the copy of another group's dead letter. The origin must be this partition: a
+ * handler may pass its job's headers on to a record in another topic, which is a job for every queue.
+ */
+function isRedrivenForOther(
+  cursor: RecordCursor,
+  queue: string,
+  { topic, partition }: PartitionRef,
+): boolean {
+  const headers = cursor.headers(maxExaminedHeaders);
+  const text = (name: string) => headers.find(({ key }) => key === name)?.value?.toString();
+  const isCopy = text(redriveHeaders.origin)?.startsWith(`${topic}/${partition}@`) === true;
+  return isCopy && (text(redriveHeaders.group) ?? queue) !== queue;
 }
 
 /** A malformed header means no delay, because the record could never be delivered otherwise. */

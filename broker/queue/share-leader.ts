@@ -19,9 +19,10 @@ import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
-import { type Instant, SharePartition } from './core/share-partition.ts';
+import { type DeliveryPolicy, type Instant, SharePartition } from './core/share-partition.ts';
 import type { ShareId, SharePosition } from './core/share-store.ts';
 import { DeadLetterWriter } from './dead-letters.ts';
+import { deliveryPolicy } from './delivery-policy.ts';
 import type { QueueCoordinator } from './queue-coordinator.ts';
 import type { LedPartition, LogAccess, QueueLogs } from './queue-logs.ts';
 import { type ChunkCache, RecordSource } from './record-source.ts';
@@ -96,6 +97,8 @@ export class ShareLeader {
   #queue: QueueImage;
   #share: SharePartition | undefined;
   #storedDeadCount = 0;
+  /** An operator has asked about a record below this offset, so the scan goes at least that far. */
+  #scanTarget = 0;
   #oldest: { readonly offset: Offset; readonly timestampMs: number | undefined } | undefined;
   #unwatchReplica: (() => void) | undefined;
 
@@ -110,7 +113,7 @@ export class ShareLeader {
     const log = options.logs.open(queue.name, signal);
     this.id = { queueId: queue.queueId, topicId, partition };
     this.ref = { topicId, topic, partition };
-    this.source = new RecordSource(this.id, { clock, cache, log, signal });
+    this.source = new RecordSource(this.ref, { clock, cache, log, signal });
     this.#log = log;
     this.#queue = queue;
     this.#replica = replica;
@@ -201,6 +204,23 @@ export class ShareLeader {
     return this.#waitFor(() => this.#share !== undefined);
   }
 
+  /**
+   * Scans up to a record, however far ahead of the workers it is. Resolves to false if there is no
+   * memory for the records before it.
+   */
+  async scanThrough(at: Offset): Promise<boolean> {
+    const isScanned = () => at < (this.#share?.scanOffset ?? 0);
+    this.#scanTarget = Math.max(this.#scanTarget, at + 1);
+    this.#scheduleStep();
+    await this.#waitFor(() => isScanned() || this.isFull);
+    return isScanned();
+  }
+
+  /** The offsets that can be read: from the log's start up to the last stable offset. */
+  get readable(): { readonly start: Offset; readonly end: Offset } {
+    return { start: this.#replica.logStartOffset, end: this.#replica.lastStableOffset };
+  }
+
   /** Calls `offer` whenever there are records or a failure. Returns a function that unsubscribes. */
   watch(offer: () => void): () => void {
     this.#receivers.add(offer);
@@ -257,6 +277,8 @@ export class ShareLeader {
   /** Follows the queue's settings, and closes if the queue or this broker's leadership has ended. */
   refresh(): void {
     const queue = this.#options.metadata.image.queues.get(this.#queue.name);
+    // Waiting workers must notice a resumed queue or a higher rate.
+    if (queue !== this.#queue && !this.isClosed) this.#scheduleStep();
     if (queue?.queueId === this.id.queueId) this.#queue = queue;
     else this.close(new HighwaterError('UNKNOWN_QUEUE', `queue "${this.#queue.name}" was deleted`));
     if (this.#replica.leadership !== this.#leadership)
@@ -288,7 +310,7 @@ export class ShareLeader {
     const epochEnd =
       stored.scanEpoch === 0 ? undefined : this.#replica.endOfEpoch(stored.scanEpoch);
     const scanOffset = offset(Math.min(stored.scanOffset, epochEnd?.offset ?? stored.scanOffset));
-    const share = new SharePartition(scanOffset, this.#queue.settings, this.#now());
+    const share = new SharePartition(scanOffset, this.#policy(), this.#now());
     const slice = new TimeSlice(clock, { maxItems: maxUnstoredBlocks });
     for await (const block of this.#session.blocks()) {
       share.restore(block, stored.startOffset);
@@ -340,7 +362,7 @@ export class ShareLeader {
   }
 
   #advance(share: SharePartition): void {
-    share.advance(this.#now(), this.#queue.settings);
+    share.advance(this.#now(), this.#policy());
     const dropped = share.dropBelow(this.#replica.logStartOffset);
     if (dropped !== undefined) this.#options.onDropped(this, dropped);
   }
@@ -373,13 +395,14 @@ export class ShareLeader {
     )
       return false;
     if (this.isFull) return false;
+    if (share.scanOffset < this.#scanTarget) return true;
     const { ready, blocked } = share.counts;
     const readAhead = Math.min(readAheadRecords, readAheadBytes / this.source.recordBytes);
     return ready + blocked < readAhead || (share.isStarved && this.#receivers.size > 0);
   }
 
   async #scan(share: SharePartition): Promise<void> {
-    const { records, end } = await this.source.scan(share.scanOffset, this.#queue.settings);
+    const { records, end } = await this.source.scan(share.scanOffset, this.#queue);
     this.update(() => share.scan(records, end));
   }
 
@@ -433,6 +456,10 @@ export class ShareLeader {
       'LEADER_NOT_AVAILABLE',
       `the coordinator in ${queuesTopic} did not respond in time`,
     );
+  }
+
+  #policy(): DeliveryPolicy {
+    return deliveryPolicy(this.#options.metadata.image, this.#queue.settings, this.ref);
   }
 
   #now(): Instant {

@@ -5,6 +5,7 @@ import {
 } from '../../proto/generated/highwater/v1/queue.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type QueueSettings, readQueueSettings } from '../../proto/model/queue-settings.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { RequestOptions } from '../admin/admin-calls.ts';
 import {
@@ -18,8 +19,11 @@ import type { ClientContext } from '../client-context.ts';
 import { withJson } from '../json.ts';
 import type { Topic } from '../typed/topic.ts';
 import { formatValue, invalidRequest, validateOptions } from '../validation.ts';
+import { type DeadJobs, withDeadJobs } from './dead-jobs.ts';
+import { type JobRef, locateJob } from './job-id.ts';
+import { type JobPage, type JobQuery, listJobs } from './job-list.ts';
 import { creationDefaults, type QueueConfig, toSettingChanges } from './queue-config.ts';
-import { type RedriveOptions, type RedriveResult, redrive } from './redrive.ts';
+import { type RedriveOptions, type RedriveResult, redrive, settleDeadJob } from './redrive.ts';
 
 /** The argument of {@link QueueAdmin.createQueue}. */
 export interface QueueSpec extends QueueConfig {
@@ -99,6 +103,26 @@ export interface QueueAdmin {
   createQueue(spec: QueueSpec, options?: RequestOptions): Promise<void>;
   /** Changes the given settings of a queue, and leaves the others. */
   alterQueue(name: string, changes: QueueConfig, options?: RequestOptions): Promise<void>;
+  /** Stops deliveries to all workers until {@link QueueAdmin.resumeQueue}. Running jobs continue. */
+  pauseQueue(name: string, options?: RequestOptions): Promise<void>;
+  /** Lets a paused queue deliver jobs again. */
+  resumeQueue(name: string, options?: RequestOptions): Promise<void>;
+  /** Returns one page of a queue's running, delayed or dead jobs. A page ends at about 1 MiB. */
+  listJobs(name: string, query: JobQuery, options?: RequestOptions): Promise<JobPage>;
+  /**
+   * Discards a waiting, running or dead job, so that this queue never delivers it again. A running
+   * job's `signal` aborts when its worker next renews the lock.
+   * @param job - A producer's receipt, a listed job or its ID.
+   * @throws `RECORD_FINISHED` if the job is already finished or cancelled.
+   */
+  cancelJob(name: string, job: JobRef | string, options?: RequestOptions): Promise<void>;
+  /**
+   * Makes a delayed job ready now, or redrives one dead job.
+   * @param job - A producer's receipt, a listed job or its ID.
+   * @returns The job's position, which is a new one if it was dead.
+   * @throws `RECORD_FINISHED` if the job is finished or was already redriven, and `INVALID_REQUEST` if it is running.
+   */
+  retryJob(name: string, job: JobRef | string, options?: RequestOptions): Promise<JobRef>;
   /** Lists the queues, including Kafka's share groups, sorted by name. */
   listQueues(options?: RequestOptions): Promise<QueueSummary[]>;
   /** Returns a queue's settings, workers and counts. */
@@ -109,9 +133,9 @@ export interface QueueAdmin {
    */
   resetQueue(name: string, reset: GroupReset, options?: RequestOptions): Promise<GroupResetStep[]>;
   /**
-   * Appends a queue's dead letters to the partitions that they came from, as new jobs. Other readers
-   * of those topics see them too. It continues where the last redrive ended, and uses `<name>.redrive`
-   * as a group and transactional ID to copy each letter once.
+   * Appends a queue's dead letters to the partitions that they came from, as new jobs. Other queues
+   * skip them, but consumer groups see them, with a `highwater.redrive.group` header. It uses
+   * `<name>.redrive` as a group and transactional ID to copy each letter once.
    */
   redriveQueue(
     name: string,
@@ -127,6 +151,7 @@ export interface QueueAdmin {
 
 export function createQueueAdmin(context: ClientContext): QueueAdmin {
   const { calls } = context;
+  const jobs = new JobChanges(context);
   return {
     async createQueue(spec, options) {
       const { name, ifNotExists = false, ...settings } = validateOptions(spec, 'queue');
@@ -142,14 +167,11 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
         if (!ifNotExists || HighwaterError.from(caught).code !== 'QUEUE_EXISTS') throw caught;
       }
     },
-    async alterQueue(name, changes, options) {
-      checkQueueName(name);
-      await calls.change(
-        queueService.alterQueue,
-        { requestId: calls.requestId(), name, ...toSettingChanges(changes) },
-        options,
-      );
-    },
+    alterQueue: (name, changes, options) => alterQueue(context, name, changes, options),
+    pauseQueue: (name, options) =>
+      alterQueue(context, name, { config: { 'queue.paused': true } }, options),
+    resumeQueue: (name, options) =>
+      alterQueue(context, name, { config: { 'queue.paused': undefined } }, options),
     async listQueues(options) {
       const found: QueueSummary[] = [];
       for (;;) {
@@ -165,8 +187,13 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
     },
     describeQueue: (name, options) => describeQueue(context, name, options),
     resetQueue: (name, reset, options = {}) => resetQueue(context, name, reset, options),
-    redriveQueue: async (name, selection = {}, options = {}) =>
-      redrive(context, await describeQueue(context, name, options), selection, options),
+    redriveQueue: (name, selection = {}, options = {}) => jobs.redrive(name, selection, options),
+    listJobs: async (name, query, options = {}) =>
+      listJobs(context, await describeQueue(context, name, options), query, options),
+    async cancelJob(name, job, options = {}) {
+      await jobs.change('cancelJob', name, job, options);
+    },
+    retryJob: (name, job, options = {}) => jobs.change('retryJob', name, job, options),
     async deleteQueue(name, options) {
       try {
         const { revision } = await callCoordinator(
@@ -183,6 +210,72 @@ export function createQueueAdmin(context: ClientContext): QueueAdmin {
       }
     },
   };
+}
+
+/** Sends each change to where the job's state is: its partition's leader, or the record of dead jobs. */
+class JobChanges {
+  readonly #context: ClientContext;
+  /** Changes to one queue's dead jobs take turns, because they would fence each other's transactions. */
+  readonly #turns = new Map<string, Semaphore>();
+
+  constructor(context: ClientContext) {
+    this.#context = context;
+  }
+
+  async redrive(
+    name: string,
+    selection: RedriveOptions,
+    options: RequestOptions,
+  ): Promise<RedriveResult> {
+    const queue = await describeQueue(this.#context, name, options);
+    return this.#inTurn(queue, options, (dead) => redrive(dead, selection));
+  }
+
+  async change(
+    action: 'cancelJob' | 'retryJob',
+    name: string,
+    job: JobRef | string,
+    options: RequestOptions,
+  ): Promise<JobRef> {
+    checkQueueName(name);
+    const at = locateJob(job, 'job');
+    const { isDeadLetter } = await this.#context.calls.call(
+      queueService[action],
+      { name, ...at },
+      options,
+    );
+    const copy = isDeadLetter
+      ? await this.#inTurn(await describeQueue(this.#context, name, options), options, (dead) =>
+          settleDeadJob(dead, at, action === 'retryJob'),
+        )
+      : undefined;
+    const { topic, partition, offset } = copy ?? at;
+    return withJson({ topic, partition, offset: BigInt(offset) });
+  }
+
+  #inTurn<Result>(
+    queue: QueueInfo,
+    options: RequestOptions,
+    use: (dead: DeadJobs) => Promise<Result>,
+  ): Promise<Result> {
+    const turns = this.#turns.get(queue.name) ?? new Semaphore(1);
+    this.#turns.set(queue.name, turns);
+    return turns.run(() => withDeadJobs(this.#context, queue, options, use));
+  }
+}
+
+async function alterQueue(
+  { calls }: ClientContext,
+  name: string,
+  changes: QueueConfig,
+  options?: RequestOptions,
+): Promise<void> {
+  checkQueueName(name);
+  await calls.change(
+    queueService.alterQueue,
+    { requestId: calls.requestId(), name, ...toSettingChanges(changes) },
+    options,
+  );
 }
 
 function checkQueueName(name: string): void {

@@ -1,17 +1,29 @@
 /** The typed options of a queue, and their translation to the settings that brokers store. */
-import { maxQueueAttempts, type QueueSettingName } from '../../proto/model/queue-settings.ts';
-import { type Duration, encodeSetting } from '../../proto/model/units.ts';
+
+import {
+  maxQueueAttempts,
+  type QueueSettingName,
+  type QueueSettingValue,
+} from '../../proto/model/queue-settings.ts';
+import type { SettingInput } from '../../proto/model/topic-config.ts';
+import { type Duration, encodeSetting, type QuantityFor } from '../../proto/model/units.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,
   rejectUnknownOptions,
+  validateCount,
   validateList,
   validateOptions,
 } from '../validation.ts';
 
-/** The value of a queue setting. It is converted to a string. */
-export type QueueSettingValue = string | number | boolean;
+/** Queue settings by their stored names. Numbers and booleans may also be strings. Brokers check the ranges. */
+export type StoredQueueConfig = {
+  readonly [Name in QueueSettingName]?:
+    | SettingInput<QueueSettingValue<Name>>
+    | QuantityFor<Name>
+    | undefined;
+};
 
 /** The settings of a queue. The defaults are those of {@link QueueAdmin.createQueue}. */
 export interface QueueConfig {
@@ -66,8 +78,25 @@ export interface QueueConfig {
    * @defaultValue dead jobs are only counted
    */
   readonly deadLetter?: string | undefined;
+  /**
+   * Limits deliveries to all workers together, or `null` for no limit. Each partition gets an equal
+   * part, so jobs must be spread over the partitions to reach the limit.
+   * @defaultValue null
+   */
+  readonly rate?:
+    | {
+        /** Deliveries per interval, which are evenly spaced. Retries count too. */
+        readonly limit: number;
+        /**
+         * The interval in milliseconds, from 100 to a day.
+         * @defaultValue 1000
+         */
+        readonly intervalMs?: Duration | undefined;
+      }
+    | null
+    | undefined;
   /** Any settings by their stored names. `undefined` resets one to the broker's default. */
-  readonly config?: Readonly<Record<string, QueueSettingValue | undefined>>;
+  readonly config?: StoredQueueConfig;
 }
 
 /** The brokers default to Kafka's behaviour, which ignores due times and retries at once. */
@@ -90,11 +119,12 @@ export function toSettingChanges(options: QueueConfig): {
     delays,
     order,
     deadLetter,
+    rate,
     config = {},
   } = validateOptions(options, 'queue');
   rejectUnknownOptions(
     options,
-    { topics, from, attempts, lockMs, retry, delays, order, deadLetter, config },
+    { topics, from, attempts, lockMs, retry, delays, order, deadLetter, rate, config },
     'queue',
   );
   rejectUnknownOptions(
@@ -103,7 +133,7 @@ export function toSettingChanges(options: QueueConfig): {
     'retry',
   );
   validateList(topics ?? [], 'topics');
-  const named: Partial<Record<QueueSettingName, QueueSettingValue | undefined>> = {
+  const named: StoredQueueConfig = {
     'queue.topics': topics?.map(topicNameOf).join(','),
     'share.auto.offset.reset': from,
     'share.delivery.count.limit': deliveryLimit(attempts, retry.retries),
@@ -113,6 +143,7 @@ export function toSettingChanges(options: QueueConfig): {
     'queue.delays': delays,
     'queue.order': order,
     'errors.deadletterqueue.topic.name': deadLetter,
+    ...rateSettings(rate),
   };
   const set = new Map<string, string>();
   for (const [name, value] of [
@@ -137,4 +168,15 @@ function deliveryLimit(
       `retry.retries ${formatValue(retries)}: expected a whole number from 0 to ${maxQueueAttempts - 1}`,
     );
   return retries + 1;
+}
+
+function rateSettings(rate: QueueConfig['rate']): StoredQueueConfig {
+  if (rate === undefined) return {};
+  if (rate === null) return { 'queue.rate.limit': 0 };
+  const { limit, intervalMs = 1_000 } = validateOptions(rate, 'rate');
+  rejectUnknownOptions(rate, { limit, intervalMs }, 'rate');
+  return {
+    'queue.rate.limit': validateCount(limit, 1, 'rate.limit'),
+    'queue.rate.interval.ms': intervalMs,
+  };
 }

@@ -1,35 +1,32 @@
 /**
- * Copies a queue's dead letters back to their partitions. Each transaction commits a chunk of copies
- * with the position after it, so an interrupted redrive can be repeated without creating duplicates.
+ * Retries and cancels dead jobs. A retry copies the letter back to its partition, with headers that make
+ * other queues skip it. Each transaction commits some copies together with the record of which letters
+ * are settled, so an interrupted call can be repeated without creating duplicates.
  */
-import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
-import {
-  deadLetterHeaderPrefix,
-  deadLetterKey,
-  isDeadLetterHeader,
-} from '../../proto/model/delivery.ts';
-import type { PartitionNumber, TopicPartition } from '../../proto/model/ids.ts';
+import { toRedriveHeaders } from '../../proto/model/delivery.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicPartition } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
-import type { QueueSettings } from '../../proto/model/queue-settings.ts';
-import { throwIfAborted } from '../../proto/runtime/abort.ts';
-import type { RequestOptions } from '../admin/admin-calls.ts';
-import { resolveReset, withGroupCoordinator } from '../admin/group-admin.ts';
-import type { ClientContext } from '../client-context.ts';
-import {
-  fetchCommittedOffsets,
-  type GroupCoordinatorClient,
-} from '../consumer/group-coordinator-client.ts';
-import { formatPartition, type TopicView } from '../metadata/cluster-view.ts';
+import { formatPartition } from '../metadata/cluster-view.ts';
 import { Producer } from '../producer/producer.ts';
 import { estimateRecordBytes, type ProducerRecord } from '../producer/producer-record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
-import { Reader } from '../reader/reader.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,
   validateCount,
   validateOptions,
 } from '../validation.ts';
+import {
+  type DeadJobs,
+  type LetterPartition,
+  letterFact,
+  letterIdentity,
+  letterKey,
+  loadLetterPartitions,
+  readLetters,
+} from './dead-jobs.ts';
+import { formatJobId, type JobLocation, type JobRef } from './job-id.ts';
 
 /** Options for {@link QueueAdmin.redriveQueue}. */
 export interface RedriveOptions {
@@ -49,183 +46,190 @@ export interface RedriveOptions {
 export interface RedriveResult {
   /** Dead letters that became jobs again. */
   readonly redriven: number;
-  /** Records from elsewhere, and dead letters that were too large to keep their origin or content. */
+  /** Records from elsewhere, duplicates, and dead letters that were too large to keep their origin or content. */
   readonly skipped: number;
 }
 
-interface RedrivenQueue {
-  readonly name: string;
-  readonly settings: QueueSettings;
-  readonly partitions: readonly TopicPartition[];
-}
-
-interface RedriveTask {
-  readonly queue: RedrivenQueue;
-  /** Holds the position in the dead-letter topic. */
-  readonly group: string;
-  readonly coordinator: GroupCoordinatorClient;
-  /** Undefined in a dry run. */
-  readonly producer: Producer | undefined;
-  readonly limit: number;
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal;
-}
-
 const maxChunkBytes = 1024 * 1024;
+/** A failover repeats only the last write of dead letters, so a duplicate is near its original. */
+const duplicateWindow = { letters: 5_000, bytes: 4 * 1024 * 1024 };
 
-export function redrive(
-  context: ClientContext,
-  queue: RedrivenQueue,
-  selection: RedriveOptions,
-  options: RequestOptions,
-): Promise<RedriveResult> {
-  rejectUnknownOptions(
-    validateOptions(selection, 'redrive'),
-    { limit: true, dryRun: true },
-    'redrive',
-  );
-  const limit =
-    selection.limit === undefined
-      ? Number.POSITIVE_INFINITY
-      : validateCount(selection.limit, 1, 'limit');
-  const { topics, deadLetter } = queue.settings;
-  if (deadLetter === undefined)
+export function redrive(dead: DeadJobs, selection: RedriveOptions): Promise<RedriveResult> {
+  const { limit, dryRun } = validateOptions(selection, 'redrive');
+  rejectUnknownOptions(selection, { limit, dryRun }, 'redrive');
+  const max = limit === undefined ? Number.POSITIVE_INFINITY : validateCount(limit, 1, 'limit');
+  const { name, settings } = dead.queue;
+  if (settings.topics.length === 0)
     throw invalidRequest(
-      `queue "${queue.name}" has no dead-letter topic, or you are not allowed to describe its configs`,
+      `queue "${name}" lists no topics; add those that a redrive may write to its queue.topics setting`,
     );
-  if (topics.length === 0)
-    throw invalidRequest(
-      `queue "${queue.name}" lists no topics; add those that a redrive may write to its queue.topics setting`,
-    );
-  const group = `${queue.name}.redrive`;
-  return withGroupCoordinator(context, group, options, async (coordinator, timeoutMs, signal) => {
-    const producer =
-      selection.dryRun === true
-        ? undefined
-        : new Producer(
-            context,
-            { transactionalId: group, deliveryTimeoutMs: timeoutMs },
-            () => undefined,
-          );
-    try {
-      return await new Redrive(context, {
-        queue,
-        group,
-        coordinator,
-        producer,
-        limit,
-        timeoutMs,
-        signal,
-      }).run(deadLetter);
-    } finally {
-      await producer?.close();
-    }
-  });
+  if (dryRun === true) return new Redrive(dead, undefined).retryAll(max);
+  return withRedrive(dead, (task) => task.retryAll(max));
+}
+
+/** Retries or cancels one dead job. A retry resolves to the position of the copy. */
+export function settleDeadJob(
+  dead: DeadJobs,
+  job: JobLocation,
+  isRetry: boolean,
+): Promise<JobRef | undefined> {
+  return withRedrive(dead, (task) => task.settleOne(job, isRetry));
+}
+
+async function withRedrive<Result>(
+  dead: DeadJobs,
+  use: (task: Redrive) => Promise<Result>,
+): Promise<Result> {
+  const options = {
+    transactionalId: dead.group,
+    deliveryTimeoutMs: dead.timeoutMs,
+    // If this client dies, its open transaction holds up the queue for this long.
+    transactionTimeoutMs: Math.min(Math.max(Math.ceil(dead.timeoutMs), 1_000), 60_000),
+  };
+  const producer = new Producer(dead.context, options, () => undefined);
+  try {
+    // An empty transaction fences any other redrive, so the positions cannot change once read.
+    await producer.transaction(() => undefined);
+    return await use(new Redrive(dead, producer));
+  } finally {
+    await producer.close();
+  }
 }
 
 class Redrive {
-  readonly #context: ClientContext;
-  readonly #task: RedriveTask;
+  readonly #dead: DeadJobs;
+  /** Undefined in a dry run. */
+  readonly #producer: Producer | undefined;
   /** Whoever can write dead letters can forge their origin, so only these partitions are written. */
   readonly #origins: ReadonlyMap<string, TopicPartition>;
+  /** The identities of the letters that were settled last. */
+  readonly #recent = new Set<string>();
   readonly #result = { redriven: 0, skipped: 0 };
 
-  constructor(context: ClientContext, task: RedriveTask) {
-    this.#context = context;
-    this.#task = task;
+  constructor(dead: DeadJobs, producer: Producer | undefined) {
+    this.#dead = dead;
+    this.#producer = producer;
     // Any worker can start the queue in a topic that it may only read, so progress there is not enough.
-    const { partitions, settings } = task.queue;
+    const { partitions, settings } = dead.queue;
     const listed = partitions.filter(({ topic }) => settings.topics.includes(topic));
     this.#origins = new Map(listed.map((ref) => [formatPartition(ref), ref]));
   }
 
-  async run(deadLetter: string): Promise<RedriveResult> {
-    const { group, coordinator, producer, limit, timeoutMs, signal } = this.#task;
-    // An empty transaction fences any other redrive, so the positions cannot change once read.
-    await producer?.transaction(() => undefined);
-    const committed = await fetchCommittedOffsets(coordinator, { group, generation: 0 }, []);
-    // The ends are fixed first, so that a job which dies again at once is not redriven twice.
-    const { topic, positions } = await resolveReset(this.#context, {
-      reset: { topic: deadLetter, to: 'latest' },
-      timeoutMs,
-      signal,
-    });
-    for (const { partition, start: end } of positions) {
-      const from =
-        committed.find((entry) => entry.topicId === topic.topicId && entry.partition === partition)
-          ?.position?.offset ?? 0;
-      if (from < end.offset && this.#result.redriven < limit)
-        await this.#copyRange(topic, partition, from, end.offset);
-    }
+  async retryAll(limit: number): Promise<RedriveResult> {
+    for (const partition of await loadLetterPartitions(this.#dead, { allowUnstable: false }))
+      if (this.#result.redriven < limit) await this.#retryPartition(partition, limit);
     return this.#result;
   }
 
-  async #copyRange(
-    { name, topicId }: TopicView,
-    partition: PartitionNumber,
-    from: number,
-    to: number,
-  ): Promise<void> {
-    const { limit, signal } = this.#task;
-    const range = { from: { offset: BigInt(from) }, to: { offset: BigInt(to) } };
-    const letters = new Reader(
-      this.#context,
-      { topic: name, partition, ...range, onOutOfRange: 'earliest', signal },
-      () => undefined,
+  async settleOne(at: JobLocation, isRetry: boolean): Promise<JobRef | undefined> {
+    const subject = `dead job ${formatJobId({ ...at, offset: BigInt(at.offset) })} of queue "${this.#dead.queue.name}"`;
+    const partition = (await loadLetterPartitions(this.#dead, { allowUnstable: false })).find(
+      (each) => formatPartition(each) === formatPartition(at),
     );
+    if (partition?.settled.has(at.offset))
+      throw new HighwaterError(
+        'RECORD_FINISHED',
+        `${subject} was already retried, cancelled or deleted`,
+      );
+    const letter = partition && (await this.#find(partition, at.offset));
+    if (partition === undefined || letter === undefined)
+      throw new HighwaterError('OFFSET_OUT_OF_RANGE', `${subject} does not exist`);
+    const job = isRetry ? this.#toJob(letter) : undefined;
+    if (isRetry && job === undefined)
+      throw invalidRequest(
+        `${subject} cannot be retried: its letter has no content, or its topic is not in queue.topics`,
+      );
+    if (!partition.settled.add(at.offset))
+      throw invalidRequest(
+        `cannot change ${subject}: too many jobs of its partition were retried or cancelled out of order; redrive or cancel the oldest first`,
+      );
+    this.#remember(letter);
+    await this.#settleDuplicates(partition, at.offset);
+    return this.#commit(partition, job === undefined ? [] : [job]);
+  }
+
+  async #find(partition: LetterPartition, at: number): Promise<ReadRecord | undefined> {
+    const end = Math.min(partition.end, at + 1);
+    for await (const letter of readLetters(this.#dead, { ...partition, end }, at))
+      if (letterFact(letter, 'group') === this.#dead.queue.name) return letter;
+    return undefined;
+  }
+
+  async #retryPartition(partition: LetterPartition, limit: number): Promise<void> {
+    const { settled } = partition;
+    const start = settled.position;
     const jobs: ProducerRecord[] = [];
     let bytes = 0;
-    let progress: OffsetCommit | undefined;
-    for await (const letter of letters) {
-      if (progress !== undefined && bytes >= maxChunkBytes) {
-        await this.#commit(jobs.splice(0), progress);
+    for await (const letter of readLetters(this.#dead, partition)) {
+      if (bytes >= maxChunkBytes) {
+        await this.#commit(partition, jobs.splice(0));
         bytes = 0;
       }
-      const position = {
-        offset: offset(Number(letter.offset) + 1),
-        leaderEpoch: leaderEpoch(letter.leaderEpoch),
-      };
-      progress = { topicId, topic: '', partition, position, metadata: '' };
+      settled.addBelow(Number(letter.offset) + 1);
       bytes += estimateRecordBytes(letter);
-      const job = this.#toJob(letter);
-      if (job !== undefined) jobs.push(job);
+      const job = this.#recent.has(letterIdentity(letter)) ? undefined : this.#toJob(letter);
       this.#result[job === undefined ? 'skipped' : 'redriven']++;
+      if (job === undefined) continue;
+      jobs.push(job);
+      this.#remember(letter);
       if (this.#result.redriven >= limit) break;
     }
-    throwIfAborted(signal);
-    if (progress !== undefined) await this.#commit(jobs, progress);
+    if (settled.position === start) return;
+    await this.#settleDuplicates(partition, settled.position);
+    await this.#commit(partition, jobs);
+  }
+
+  #remember(letter: ReadRecord): void {
+    const [oldest = ''] = this.#recent.add(letterIdentity(letter));
+    if (this.#recent.size > duplicateWindow.letters) this.#recent.delete(oldest);
+  }
+
+  /** Settles later duplicates of the recent letters, which the next call could not recognize. */
+  async #settleDuplicates(partition: LetterPartition, from: number): Promise<void> {
+    const end = Math.min(partition.end, from + duplicateWindow.letters);
+    let bytes = 0;
+    for await (const letter of readLetters(this.#dead, { ...partition, end }, from)) {
+      if (this.#recent.has(letterIdentity(letter))) partition.settled.add(Number(letter.offset));
+      bytes += estimateRecordBytes(letter);
+      if (bytes >= duplicateWindow.bytes) break;
+    }
   }
 
   #toJob(letter: ReadRecord): ProducerRecord | undefined {
-    const fact = (name: string) => letter.header(deadLetterHeaderPrefix + name)?.toString() ?? '';
+    const fact = (name: string) => letterFact(letter, name);
     const origin = this.#origins.get(`${fact('topic')}/${fact('partition')}`);
-    if (origin === undefined || fact('group') !== this.#task.queue.name) return undefined;
+    if (origin === undefined || fact('group') !== this.#dead.queue.name) return undefined;
     // This letter only points to a job that was not copied.
     if (fact('omitted') !== '') return undefined;
-    const headers = letter.headers.filter((header) => !isDeadLetterHeader(header));
-    const addedKey = deadLetterKey(origin.topic, origin.partition, Number(fact('offset')));
     return {
       topic: origin.topic,
       partition: origin.partition,
-      key: letter.key?.toString() === addedKey ? null : letter.key,
+      key: letterKey(letter),
       value: letter.value,
-      headers,
+      headers: toRedriveHeaders(letter.headers),
     };
   }
 
-  async #commit(jobs: ProducerRecord[], progress: OffsetCommit): Promise<void> {
-    const { producer, coordinator, group, timeoutMs } = this.#task;
-    await producer?.transaction(async (tx) => {
-      await tx.sendBatch(jobs);
+  /** Resolves to the position of the first copy. */
+  async #commit(
+    { topicId, topic, partition, settled }: LetterPartition,
+    jobs: ProducerRecord[],
+  ): Promise<JobRef | undefined> {
+    const { coordinator, group, timeoutMs } = this.#dead;
+    const position = { offset: offset(settled.position), leaderEpoch: leaderEpoch(0) };
+    const offsets = [{ topicId, topic, partition, position, metadata: settled.metadata }];
+    return this.#producer?.transaction(async (tx) => {
+      const [range] = (await tx.sendBatch(jobs)).ranges;
       tx.stage({
         async send(transaction) {
           const [error] = await coordinator.commit(
-            { group, memberId: '', generation: 0, offsets: [progress], transaction },
+            { group, memberId: '', generation: 0, offsets, transaction },
             timeoutMs,
           );
           if (error !== undefined) throw error;
         },
       });
+      return range && { ...range, offset: range.baseOffset };
     });
   }
 }

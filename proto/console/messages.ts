@@ -366,6 +366,7 @@ export interface JobCountsView {
 
 export interface QueueRow extends JobCountsView {
   readonly name: string;
+  readonly paused?: boolean;
   readonly workerCount?: number;
 }
 
@@ -386,6 +387,26 @@ export interface QueueView extends JobCountsView {
     readonly assigned: readonly string[];
   }[];
   readonly partitions: readonly (JobCountsView & TopicPartition)[];
+}
+
+/** A listed job. The fields are those of the client's `JobInfo`. */
+export interface JobView extends TopicPartition {
+  readonly id: string;
+  readonly offset: string;
+  readonly attempts: number;
+  readonly keyPreview: string;
+  readonly valuePreview: string;
+  readonly worker?: string | undefined;
+  readonly dueAt?: number | undefined;
+  readonly diedAt?: number | undefined;
+  readonly error?: string | undefined;
+  readonly stack?: string | undefined;
+}
+
+/** The response of `/api/jobs`. */
+export interface JobsResponse {
+  readonly jobs: readonly JobView[];
+  readonly next?: string | undefined;
 }
 
 /** The response of `/api/actions/redrive-queue`. */

@@ -2,6 +2,7 @@
  * Every method that one node calls on another, by the kind of link stream that carries it. A number
  * is unique within its kind, is part of the wire format, and must never be reused.
  */
+
 import { VerifyTokenResponse } from '../generated/highwater/lock/v1/records.ts';
 import * as control from '../generated/highwater/peer/v1/control.ts';
 import * as telemetry from '../generated/highwater/peer/v1/telemetry.ts';
@@ -11,6 +12,7 @@ import * as admin from '../generated/highwater/v1/admin.ts';
 import { LockGuard } from '../generated/highwater/v1/common.ts';
 import { FetchRequest, FetchResponse } from '../generated/highwater/v1/fetch.ts';
 import { ProduceRequest, ProduceResponse } from '../generated/highwater/v1/produce.ts';
+import { ListJobsResponse } from '../generated/highwater/v1/queue.ts';
 import {
   ListTransactionsRequest,
   ListTransactionsResponse,
@@ -76,9 +78,11 @@ export const brokerMethods = defineMethods('forward', {
   writeShare: [22, queue.WriteShareRequest, queue.ShareChanged],
   replaceShare: [23, queue.ReplaceShareRequest, queue.ShareChanged],
   listShares: [24, queue.ListSharesRequest, queue.ListSharesResponse],
-  // To the leader of a share partition. Both create it if it has no state.
+  // To the leader of a share partition. Each creates it if it has no state.
   describeShare: [25, queue.DescribeShareRequest, queue.DescribeShareResponse],
   resetShare: [26, queue.ResetShareRequest, queue.ShareChanged],
+  listShareJobs: [37, queue.ListShareJobsRequest, ListJobsResponse],
+  changeShareJob: [38, queue.ChangeShareJobRequest, queue.ShareChanged],
   // From the active controller to any broker.
   measureDisk: [40, control.MeasureDiskRequest, control.MeasureDiskResponse],
 });

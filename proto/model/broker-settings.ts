@@ -30,6 +30,7 @@ export const brokerSettings: readonly SettingDefinition[] = [
 ];
 
 export const deadLetterPrefixSetting = 'errors.deadletterqueue.topic.name.prefix';
+export const deadLetterCreationSetting = 'errors.deadletterqueue.auto.create.topics.enable';
 
 export const deadLetterSettings: readonly SettingDefinition[] = [
   {
@@ -39,11 +40,11 @@ export const deadLetterSettings: readonly SettingDefinition[] = [
     description: 'A queue can be given only a dead-letter topic whose name starts with this.',
   },
   {
-    name: 'errors.deadletterqueue.auto.create.topics.enable',
+    name: deadLetterCreationSetting,
     type: { kind: 'boolean' },
     default: 'false',
-    description: 'Not applied: a queue can be given only a dead-letter topic that exists.',
-    isIgnored: true,
+    description:
+      'Creates a missing dead-letter topic when a queue is given it. The client must be allowed to create the topic.',
   },
 ];
 

@@ -22,6 +22,59 @@ export function isDeadLetterHeader({ key }: { readonly key: string }): boolean {
   return key.startsWith(deadLetterHeaderPrefix) || key.startsWith(kafkaDeadLetterHeaderPrefix);
 }
 
+/** The headers of a dead letter's copy in its original partition. Other queues skip such a record. */
+export const redriveHeaders = {
+  /** The queue or consumer group that the copy is for. */
+  group: 'highwater.redrive.group',
+  /** The record that died, as `TOPIC/PARTITION@OFFSET`. */
+  origin: 'highwater.redrive.origin',
+} as const;
+
+/** Turns a dead letter's headers into those of its copy. The new ones come first, where a broker always looks. */
+export function toRedriveHeaders(
+  headers: readonly { readonly key: string; readonly value: Buffer | null }[],
+): [string, Buffer | string | null][] {
+  const fact = (name: string) =>
+    headers.findLast(({ key }) => key === deadLetterHeaderPrefix + name)?.value?.toString();
+  const { group, origin } = redriveHeaders;
+  // The job may have died before its due time, if an operator ended its delay.
+  const outdated: readonly string[] = [group, origin, deliverAtHeader];
+  const kept = headers
+    .filter((header) => !isDeadLetterHeader(header) && !outdated.includes(header.key))
+    .map(({ key, value }): [string, Buffer | null] => [key, value]);
+  return [
+    [group, fact('group') ?? null],
+    [origin, `${fact('topic')}/${fact('partition')}@${fact('offset') ?? ''}`],
+    ...kept,
+  ];
+}
+
+/** Appended to a queue's name, it names the group whose offsets say which dead letters are settled. */
+export const redriveGroupSuffix = '.redrive';
+
+/** Whether a group holds the settled dead letters of one of these queues. */
+export function isRedriveGroup(group: string, queues: { has(name: string): boolean }): boolean {
+  return (
+    group.endsWith(redriveGroupSuffix) && queues.has(group.slice(0, -redriveGroupSuffix.length))
+  );
+}
+
+/** Limits on one page of listed jobs. Longer keys and values are truncated to `maxFieldBytes`. */
+export const jobPageLimits = {
+  maxJobs: 1_000,
+  maxBytes: 1024 * 1024,
+  maxFieldBytes: 64 * 1024,
+} as const;
+
+/** Copies a job's key and value for a listing, so that it does not retain their batch. */
+export function listedContent(key: Buffer | null, value: Buffer | null) {
+  const { maxFieldBytes } = jobPageLimits;
+  const copy = (field: Buffer | null) =>
+    field === null ? undefined : Buffer.from(field.subarray(0, maxFieldBytes));
+  const isTruncated = Math.max(key?.length ?? 0, value?.length ?? 0) > maxFieldBytes;
+  return { key: copy(key), value: copy(value), isTruncated };
+}
+
 /** The key of a dead letter that has none of its own and needs one. No other record has the same. */
 export function deadLetterKey(topic: string, partition: number, offset: number | bigint): string {
   return `${topic}/${partition}@${offset}`;

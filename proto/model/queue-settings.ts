@@ -7,6 +7,7 @@ import {
   listItems,
   listSettings,
   normalizeSetting,
+  type ParsedSetting,
   type SettingError,
   type SettingTable,
   validateSetting,
@@ -92,11 +93,27 @@ const definitions = {
     description:
       'With key, a record is delivered only after the previous one of its key is finished.',
   },
+  'queue.paused': {
+    type: { kind: 'boolean' },
+    default: 'false',
+    description: 'Stops deliveries. Workers can still finish the records that they hold.',
+  },
+  'queue.rate.limit': {
+    type: { kind: 'integer', min: 0, max: 10_000_000, unit: 'count' },
+    default: '0',
+    description:
+      "Deliveries to all workers per queue.rate.interval.ms, or 0 for no limit. They are evenly spaced, and divided equally among the queue's partitions.",
+  },
+  'queue.rate.interval.ms': {
+    type: { kind: 'integer', min: 100, max: dayMs, unit: 'ms' },
+    default: '1000',
+    description: 'The time to which queue.rate.limit applies.',
+  },
   'errors.deadletterqueue.topic.name': {
     type: { kind: 'text', pattern: /^[\w.-]{0,249}$/, expected: 'a topic name, or empty' },
     default: '',
     description:
-      'The topic that gets a copy of each dead record. It must exist, and you must be allowed to write to it.',
+      'The topic that gets a copy of each dead record. It must exist, unless the cluster creates it automatically, and you must be allowed to write to it.',
   },
   'errors.deadletterqueue.copy.record.enable': {
     type: { kind: 'boolean' },
@@ -106,9 +123,23 @@ const definitions = {
   },
 } as const satisfies SettingTable;
 
+/** The stored name of a queue setting. */
 export type QueueSettingName = keyof typeof definitions;
 
+/** The parsed value of a queue setting: a number, a boolean, one of its choices or free text. */
+export type QueueSettingValue<Name extends QueueSettingName> = ParsedSetting<
+  (typeof definitions)[Name]['type']
+>;
+
 export const queueSettings = listSettings(definitions);
+
+/** A limit on how fast a queue delivers jobs, to all of its workers together. */
+export interface QueueRate {
+  /** Deliveries per interval. Retries count too. */
+  readonly limit: number;
+  /** The interval, in milliseconds. */
+  readonly intervalMs: number;
+}
 
 /** The parsed settings of one queue. */
 export interface QueueSettings {
@@ -125,6 +156,8 @@ export interface QueueSettings {
   readonly retry: { readonly initialDelayMs: number; readonly maxDelayMs: number };
   readonly delays: boolean;
   readonly order: 'none' | 'key';
+  readonly paused: boolean;
+  readonly rate: QueueRate | undefined;
   /** The dead-letter topic. Without one, dead records are only counted. */
   readonly deadLetter: string | undefined;
   /** If false, a dead letter only points to its record. */
@@ -148,6 +181,7 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
   };
   const number = (name: QueueSettingName): number => Number(text(name));
   const initialDelayMs = number('queue.backoff.min.ms');
+  const limit = number('queue.rate.limit');
   const sessionTimeoutMs = number('share.session.timeout.ms');
   return {
     topics: [...new Set(listItems(text('queue.topics')))],
@@ -163,6 +197,8 @@ export function readQueueSettings(config: ReadonlyMap<string, string>): QueueSet
     retry: { initialDelayMs, maxDelayMs: Math.max(initialDelayMs, number('queue.backoff.max.ms')) },
     delays: text('queue.delays') === 'true',
     order: text('queue.order') === 'key' ? 'key' : 'none',
+    paused: text('queue.paused') === 'true',
+    rate: limit === 0 ? undefined : { limit, intervalMs: number('queue.rate.interval.ms') },
     deadLetter: text('errors.deadletterqueue.topic.name') || undefined,
     copiesDeadRecords: text('errors.deadletterqueue.copy.record.enable') === 'true',
   };

@@ -11,7 +11,7 @@ import {
 import { encodeSetting, type QuantityFor } from './units.ts';
 
 /** Adds the other spellings of a value, so that `2` and `'2'` are interchangeable. */
-type SettingInput<Value> = Value extends number
+export type SettingInput<Value> = Value extends number
   ? number | bigint | `${number}`
   : Value extends boolean
     ? Value | `${Value}`

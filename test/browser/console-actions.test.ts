@@ -171,7 +171,9 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     const page = await open('records/jobs-dead?tail=1');
     await page.locator('.record').click();
     await act(page, 'Send back to source');
-    await expect.poll(() => handled).toEqual(['job', 'kept']);
+    await expect
+      .poll(() => handled)
+      .toEqual(['job', 'highwater.redrive.group', 'highwater.redrive.origin', 'kept']);
   });
 
   it("previews and resets a group's offsets, and deletes the group", async () => {
@@ -213,6 +215,42 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await act(page, 'Redrive dead letters');
     await expectText(page, '.notice', 'Sent 1 dead letter back to mail.');
     await expectText(page, '[data-tile="ready"] .tile-value', /^[1-9]/);
+  });
+
+  it('pauses a queue, limits its rate, and retries and cancels single jobs', async () => {
+    for (const name of ['texts', 'texts-dead'])
+      await client.admin.createTopic({ name, partitions: 1 });
+    await client.admin.createQueue({ name: 'sms', topics: ['texts'], deadLetter: 'texts-dead' });
+    const later = { topic: 'texts', value: 'later', deliverAt: Date.now() + 3_600_000 };
+    await client
+      .producer()
+      .sendBatch([
+        { topic: 'texts', key: 'ann', value: '{"text":"<b>Hello</b>"}' },
+        ...Array.from({ length: 21 }, () => later),
+      ]);
+    const page = await open('queues/sms');
+    for await (const job of client.queue('sms')) {
+      await expectText(page, '[data-row="texts/0@0"]', '<b>Hello</b>');
+      await job.reject(new Error('no such number'));
+      break;
+    }
+    await act(page, 'Pause');
+    await expectText(page, '.page-head .pill', 'paused');
+    await act(page, 'Limit rate', { limit: '50' });
+    await expectText(page, 'main', '50 per 1');
+
+    await page.locator('[aria-pressed]', { hasText: 'Delayed' }).click();
+    await press(page, 'Next');
+    await expectText(page, '[data-row="texts/0@21"]', 'later');
+    await act(page, 'Cancel job');
+    await expectText(page, '[data-tile="delayed"] .tile-value', '20');
+
+    await page.locator('[aria-pressed]', { hasText: 'Dead' }).click();
+    await expectText(page, '[data-row="texts-dead/0@0"]', 'no such number');
+    await act(page, 'Run now');
+    await expectText(page, 'main', 'There are no dead jobs.');
+    await act(page, 'Resume');
+    await expectText(page, '.notice', 'Resumed sms.');
   });
 
   it("shows a broker's disk and settings, and drains it", async () => {

@@ -30,6 +30,7 @@ import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
+import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
 import { importMutant } from './mutants.ts';
@@ -278,6 +279,12 @@ export const harnesses: readonly Harness[] = [
       module.simulateQueueWorkload(seed),
     ),
   },
+  scenarioHarness<typeof Controls>('queue-controls', 'test/sim/scenarios/queue-controls.ts', [
+    (module) => module.expectPauseHolds(),
+    (module) => module.expectRateHolds(),
+    (module) => module.expectCancelHolds(),
+    (module) => module.expectRedriveRunsOnce(),
+  ]),
   {
     name: 'lock-contention',
     areas: ['lock'],

@@ -3,6 +3,7 @@
  */
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { isRedriveGroup } from '../../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import {
@@ -193,8 +194,11 @@ export class GroupApi {
     }
     const commit = () => this.#commit(context, request);
     // Only an administrator's reset has a request ID.
-    const results = await (request.requestId
-      ? this.#options.admission.audited(context, 'resetOffsets', request, commit)
+    const action = request.requestId
+      ? 'resetOffsets'
+      : isRedriveGroup(request.group, metadata.image.queues) && 'settleDeadJobs';
+    const results = await (action
+      ? this.#options.admission.audited(context, action, request, commit)
       : commit());
     if (results.every(({ failure }) => failure === undefined))
       this.#completed.add(context, request);

@@ -1,26 +1,43 @@
+import type {
+  ChangeJobRequest,
+  ChangeJobResponse,
+  ListJobsRequest,
+  ListJobsResponse,
+} from '../../../proto/generated/highwater/v1/queue.ts';
 import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import { totalLength } from '../../../proto/model/buffer-retention.ts';
+import { jobPageLimits } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
-import type { QueueSettingName } from '../../../proto/model/queue-settings.ts';
+import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { AdminChange } from '../../cluster/controller-gateway.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { AssignedShareMember } from '../../coordinator/group/share-groups.ts';
 import type { QueuePartitionStats, QueueProgress } from '../../queue/queue-progress.ts';
+import type { AdminApi } from '../admin/admin-api.ts';
 import { groupPage } from '../group/group-api.ts';
 import { type GroupSummary, summarizeGroup } from '../group/group-description.ts';
 import { quoteName } from '../hosted-partitions.ts';
-import type { RequestContext } from '../request.ts';
+import { bareResultBytes, type RequestContext } from '../request.ts';
 import { claimRoute, routeBlockedReason } from './dead-letter-route.ts';
 import type { QueueMembershipApiOptions } from './queue-membership-api.ts';
-import { authorizeQueue, changeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
+import {
+  authorizeQueue,
+  changeQueue,
+  createDeadLetterTopic,
+  ensureQueue,
+  findQueue,
+} from './queue-metadata.ts';
 
 export interface QueueAdminApiOptions extends QueueMembershipApiOptions {
+  readonly admin: AdminApi;
   readonly progress: QueueProgress;
 }
 
@@ -83,6 +100,7 @@ export class QueueAdminApi {
       request.config,
       request.routeOwner,
     );
+    await createDeadLetterTopic(this.#options, context, request);
     const result = await changeQueue(this.#options, context, 'createQueue', {
       ...request,
       routeOwner,
@@ -98,12 +116,16 @@ export class QueueAdminApi {
     authorizeQueue(this.#options, context, 'alter-configs', request.name);
     const change = await this.#withWholeRoute(context, request);
     const routeOwner = claimRoute(this.#options.admission, context, change.set, request.routeOwner);
+    await createDeadLetterTopic(this.#options, context, request);
     const result = await changeQueue(this.#options, context, 'alterQueue', {
       ...change,
       routeOwner,
     });
     if (!request.validateOnly && request.set.has('queue.topics'))
       await this.#initialize(request.name);
+    // Waits until the leaders know of a pause. One that cannot be reached learns of it with its metadata.
+    if (!request.validateOnly && readQueueSettings(request.set).paused)
+      await this.#options.progress.describe(request.name, result.revision).catch(() => undefined);
     return result;
   }
 
@@ -258,6 +280,48 @@ export class QueueAdminApi {
     return { topicId: topic.topicId, partition };
   }
 
+  /** Lists a partition's running or delayed jobs. Their content counts towards the fetch quota. */
+  async listJobs(context: RequestContext, request: ListJobsRequest): Promise<ListJobsResponse> {
+    const { admission, clock, progress } = this.#options;
+    const { name, offset, state } = request;
+    authorizeQueue(this.#options, context, 'describe', name);
+    const partition = await this.#jobPartition(context, request);
+    const quota = admission.quotas.fetch;
+    const isWithinQuota =
+      quota.delayMs(context.principal) === 0 ||
+      (await quota.wait(context, bareResultBytes, responseDeadline(context, clock)));
+    if (!isWithinQuota) return { jobs: [], nextOffset: offset };
+    const limit = Math.min(request.limit || jobPageLimits.maxJobs, jobPageLimits.maxJobs);
+    const page = await progress.listJobs(name, partition, {
+      offset,
+      limit,
+      delayed: state === 'delayed',
+    });
+    quota.charge(
+      context.principal,
+      totalLength(page.jobs.flatMap(({ key, value }) => [key ?? '', value ?? ''])),
+    );
+    return page;
+  }
+
+  /** Cancels a job or ends its delay. This takes a worker's rights, which suffice to finish any job. */
+  async changeJob(
+    context: RequestContext,
+    action: 'cancelJob' | 'retryJob',
+    request: ChangeJobRequest,
+  ): Promise<ChangeJobResponse> {
+    const { admission, progress } = this.#options;
+    const { name, offset } = request;
+    authorizeQueue(this.#options, context, 'read', name);
+    const { settings } = await findQueue(this.#options, context, name);
+    if (request.topic === settings.deadLetter) return { isDeadLetter: true };
+    const partition = await this.#jobPartition(context, request);
+    await admission.audited(context, action, request, () =>
+      progress.changeJob(name, partition, { offset, cancel: action === 'cancelJob' }),
+    );
+    return { isDeadLetter: false };
+  }
+
   /** Forgets the queue's progress in some topics. Returns each topic's ID, or its failure. */
   async deleteOffsets(
     context: RequestContext,
@@ -311,6 +375,23 @@ export class QueueAdminApi {
       .flatMap((topic) =>
         topic.partitions.values().map(({ partition }) => ({ topicId: topic.topicId, partition })),
       );
+  }
+
+  /** Finds a partition that the client and the queue read. Asking about another would start the queue there. */
+  async #jobPartition(context: RequestContext, job: ChangeJobRequest): Promise<TopicIdPartition> {
+    const { name, topic } = job;
+    const { settings } = await findQueue(this.#options, context, name);
+    const partition = this.checkStart(context, job);
+    if ('code' in partition) throw failureToError(partition);
+    if (
+      settings.topics.includes(topic) ||
+      (await this.#options.progress.hasStarted(name, partition.topicId))
+    )
+      return partition;
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `queue "${name}" does not receive from topic "${topic}"`,
+    );
   }
 
   async #checkNoWorkers(name: string, action: string): Promise<void> {

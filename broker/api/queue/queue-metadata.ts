@@ -1,7 +1,10 @@
 /** Authorizes, finds and changes a queue's entry in the cluster metadata. */
 
-import type { QueueImage } from '../../../proto/metadata/image.ts';
+import { clusterSetting, type QueueImage, topicNamed } from '../../../proto/metadata/image.ts';
+import { deadLetterCreationSetting } from '../../../proto/model/broker-settings.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
+import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type {
   AdminChange,
@@ -16,6 +19,7 @@ import {
 } from '../../cluster/metadata-source.ts';
 import { requireQueue } from '../../queue/queue-progress.ts';
 import type { Operation } from '../../security/authorizer.ts';
+import type { AdminApi } from '../admin/admin-api.ts';
 import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
 import { type RequestContext } from '../request.ts';
 
@@ -78,4 +82,36 @@ export async function ensureQueue(
     reset: [],
     createIfMissing: true,
   });
+}
+
+/**
+ * Creates the dead-letter topic that a change names, if it is missing and the cluster is set to do so.
+ * It uses the client's permissions, and creates nothing for a change that would be rejected.
+ */
+export async function createDeadLetterTopic(
+  dependencies: Dependencies & { readonly admin: AdminApi },
+  context: RequestContext,
+  change: AdminChange<'createQueue'> | AdminChange<'alterQueue'>,
+): Promise<void> {
+  const { admin, controller, metadata } = dependencies;
+  const name = readQueueSettings('set' in change ? change.set : change.config).deadLetter;
+  if (name === undefined) return;
+  await waitForLatestMetadata(dependencies, context);
+  const { image } = metadata;
+  if (clusterSetting(image, deadLetterCreationSetting) !== 'true' || topicNamed(image, name))
+    return;
+  const kind = 'set' in change ? 'alterQueue' : 'createQueue';
+  await controller.change(kind, { ...change, requestId: '', validateOnly: true }, context);
+  try {
+    await admin.apply(context, 'createTopic', {
+      name,
+      partitions: 0,
+      replicationFactor: 0,
+      assignment: [],
+      config: new Map([['errors.deadletterqueue.group.enable', 'true']]),
+      validateOnly: change.validateOnly ?? false,
+    });
+  } catch (caught) {
+    if (HighwaterError.from(caught).code !== 'TOPIC_EXISTS') throw caught;
+  }
 }

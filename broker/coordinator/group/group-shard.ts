@@ -1,4 +1,5 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { isRedriveGroup } from '../../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type GroupSettings, readGroupSettings } from '../../../proto/model/group-settings.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
@@ -355,6 +356,8 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   expireOffsets(times: ExpiryClock): void {
     for (const state of this.state.values()) {
       if (!this.writer.isWritable) return;
+      // Without these offsets, the next redrive would run old dead letters again.
+      if (isRedriveGroup(state.group, this.#options.image().queues)) continue;
       const records = decideExpiry(state, this.#options.image().topics, times);
       if (records.length > 0) this.#log('offsets-expired', state);
       this.#apply(state.group, records);

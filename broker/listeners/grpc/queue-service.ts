@@ -15,6 +15,11 @@ export function registerQueueService(
   router.unary(queueService.resetQueue, (context, request) =>
     queues.reset(context, request).then(() => ({})),
   );
+  router.unary(queueService.listJobs, (context, request) => queues.listJobs(context, request));
+  for (const action of ['cancelJob', 'retryJob'] as const)
+    router.unary(queueService[action], (context, request) =>
+      queues.changeJob(context, action, request),
+    );
   router.unary(queueService.describeQueue, async (context, { name }) => {
     const { members, partitions, ...queue } = await queues.describe(context, name);
     return {

@@ -97,6 +97,16 @@ class Block {
     return undefined;
   }
 
+  predecessorOf(offset: number): Row | undefined {
+    for (let position = 0; position < this.#length; position++)
+      if (
+        this.view.getFloat64(position * rowBytes + field.successor) === offset &&
+        this.#statusAt(position) !== Status.finished
+      )
+        return new Row(this, position * rowBytes);
+    return undefined;
+  }
+
   /** The rows with one status, or all unfinished ones. */
   rows(status?: Status): Row[] {
     const rows: Row[] = [];
@@ -285,6 +295,29 @@ export class RecordTable {
   /** The records with a status, beginning with the block that has had one for longest. */
   *having(status: Status): Generator<Row> {
     for (const block of this.#totals.blocks[status] ?? []) yield* block.rows(status);
+  }
+
+  /** Up to `limit` records with any of these statuses, in offset order. */
+  page(wanted: readonly Status[], from: number, limit: number): Row[] {
+    const rows: Row[] = [];
+    for (const block of this.#blocks.values()) {
+      if (rows.length >= limit) break;
+      if (block.number < blockOf(from)) continue;
+      if (wanted.some((status) => this.#totals.blocks[status]?.has(block)))
+        rows.push(
+          ...block.rows().filter((row) => row.offset >= from && wanted.includes(row.status)),
+        );
+    }
+    return rows.slice(0, limit);
+  }
+
+  /** Searches backwards for the record whose successor is at `offset`. It is too rare to need an index. */
+  predecessorOf(offset: number): Row | undefined {
+    for (const block of [...this.#blocks.values()].reverse()) {
+      const row = block.number <= blockOf(offset) ? block.predecessorOf(offset) : undefined;
+      if (row !== undefined) return row;
+    }
+    return undefined;
   }
 
   inBlock(number: number): Row[] {

@@ -24,17 +24,19 @@ import {
   reclaimGraceMs,
 } from '../../../proto/model/delivery.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import { type Holder, Holders } from './holders.ts';
+import { RateLimiter, type RateShare } from './rate-limiter.ts';
 import { blockOf, blockOffsets, RecordTable, type Row, Status } from './record-table.ts';
 import { SuspectGroup } from './suspect-group.ts';
 
 export type DeliveryPolicy = Pick<
   QueueSettings,
-  'attempts' | 'lockMs' | 'maxInFlight' | 'retry' | 'deadLetter'
->;
+  'attempts' | 'lockMs' | 'maxInFlight' | 'retry' | 'deadLetter' | 'paused'
+> & { readonly rateShare?: RateShare };
 
 /** Locks run on the monotonic clock. Due times outlive a leader, and so use the wall clock. */
 export interface Instant {
@@ -102,6 +104,19 @@ export interface DyingRecord extends Cause {
   readonly attempts: number;
 }
 
+/** An unfinished record, as an operator sees it. */
+export interface ListedRecord {
+  readonly offset: Offset;
+  readonly attempts: number;
+  /** Set for a delayed record. */
+  readonly dueMs?: number | undefined;
+  /** Set for a record that a worker holds. */
+  readonly memberId?: string | undefined;
+}
+
+/** The result of an operator's change to a record: `done`, or the state that prevents it. */
+export type ChangeOutcome = 'done' | 'finished' | 'running' | 'staged';
+
 /** Delivery pauses at this many unwritten dead letters, because each holds its reason in memory. */
 const maxDying = 10_000;
 /**
@@ -121,13 +136,24 @@ const droppable: readonly Status[] = [Status.delayed, Status.ready, Status.suspe
 
 export class SharePartition {
   /** What has happened to records since this object was created. */
-  readonly counters = { delivered: 0, accepted: 0, retried: 0, abandoned: 0, dead: 0, dropped: 0 };
+  readonly counters = {
+    delivered: 0,
+    accepted: 0,
+    retried: 0,
+    abandoned: 0,
+    dead: 0,
+    dropped: 0,
+    cancelled: 0,
+  };
   readonly #table = new RecordTable();
   readonly #holders = new Holders();
   readonly #lastOfKey = new Map<number, Offset>();
   readonly #deadReasons = new Map<Offset, string>();
   readonly #deadStacks = new Map<Offset, string>();
   readonly #changedBlocks = new Set<number>();
+  /** The latest records that were removed while a worker held them. */
+  readonly #revoked = new Set<Offset>();
+  #limiter: RateLimiter | undefined;
   #policy: DeliveryPolicy;
   #time: Instant;
   #scanOffset: Offset;
@@ -139,6 +165,7 @@ export class SharePartition {
     this.#scanOffset = scanOffset;
     this.#policy = policy;
     this.#time = time;
+    this.#followRate();
   }
 
   /** The first offset that has not been examined. */
@@ -167,15 +194,27 @@ export class SharePartition {
     };
   }
 
-  /** How many more records workers may hold. */
+  /** How many more records may be reserved now. */
   get capacity(): number {
+    return Math.min(this.#room, this.#freeTurns);
+  }
+
+  /** How many more records the rate limit allows. Reserved ones use their turns when they are acquired. */
+  get #freeTurns(): number {
+    const turns = this.#limiter?.available(this.#time.nowMs) ?? Number.POSITIVE_INFINITY;
+    return Math.max(0, turns - this.#table.count(Status.reserved));
+  }
+
+  /** How many more records workers may hold. */
+  get #room(): number {
+    if (this.#policy.paused) return 0;
     const { held, dying } = this.counts;
     return dying >= maxDying ? 0 : Math.max(0, this.#policy.maxInFlight - held);
   }
 
-  /** Whether only the lack of a ready record would make `reserve` return nothing. */
+  /** Whether workers may hold more records, but none is ready. */
   get isStarved(): boolean {
-    return this.#table.count(Status.ready) === 0 && this.capacity > 0;
+    return this.#table.count(Status.ready) === 0 && this.#room > 0;
   }
 
   get memoryBytes(): number {
@@ -189,13 +228,21 @@ export class SharePartition {
   /** The monotonic time at which `advance` may next have work. */
   get wakeAtMs(): number {
     const { nowMs, wallMs } = this.#time;
-    return Math.min(this.#nextExpiryMs, nowMs + (this.#nextDueMs - wallMs));
+    const { ready, suspects } = this.counts;
+    const isThrottled = ready + suspects > 0 && this.#freeTurns === 0;
+    const nextTurnMs = isThrottled ? this.#limiter?.nextTurnMs(nowMs) : undefined;
+    return Math.min(
+      this.#nextExpiryMs,
+      nowMs + (this.#nextDueMs - wallMs),
+      nextTurnMs ?? Number.POSITIVE_INFINITY,
+    );
   }
 
   /** Sets the time and policy for the calls that follow, and ends the locks and delays that are over. */
   advance(time: Instant, policy = this.#policy): void {
     this.#time = time;
     this.#policy = policy;
+    this.#followRate();
     if (time.nowMs >= this.#nextExpiryMs) this.#expireLocks();
     if (time.wallMs >= this.#nextDueMs)
       this.#nextDueMs = this.#table.visitDue(time.wallMs, (row) => this.#schedule(row, 0));
@@ -257,6 +304,8 @@ export class SharePartition {
 
   /** Counts an attempt and starts the lock. Until now, a slow disk or coordinator has cost neither. */
   acquire(reserved: readonly Offset[]): AcquiredRange[] {
+    // The pause may have begun since the records were reserved.
+    if (this.#policy.paused) return [];
     const ranges: { firstOffset: Offset; lastOffset: Offset; attempt: number }[] = [];
     for (const row of this.#rows(reserved, Status.reserved)) {
       row.status = Status.acquired;
@@ -266,6 +315,7 @@ export class SharePartition {
       if (last?.attempt === attempt && last.lastOffset + 1 === row.offset)
         last.lastOffset = row.offset;
       else ranges.push({ firstOffset: row.offset, lastOffset: row.offset, attempt });
+      this.#limiter?.use(this.#time.nowMs);
       this.counters.delivered++;
     }
     return ranges;
@@ -289,6 +339,8 @@ export class SharePartition {
     const valid = acknowledgements.map((ack) => {
       const rows: Row[] = [];
       for (let at = ack.firstOffset; at <= ack.lastOffset; at++) {
+        // Refusing it would make the worker's other records run again.
+        if (atomic && this.#revoked.has(at)) continue;
         const row = this.#table.find(at);
         const isHeld = row?.status === Status.acquired && row.holder === worker?.id;
         const isAlreadyStaged = row !== undefined && row.holder === stager?.id;
@@ -347,6 +399,45 @@ export class SharePartition {
 
   onDeadLettersWritten(offsets: readonly Offset[]): void {
     for (const row of this.#rows(offsets, Status.dying)) this.#finishDead(row);
+  }
+
+  /** Up to `limit` records in a state, in offset order. */
+  list(state: 'running' | 'delayed', from: Offset, limit: number): ListedRecord[] {
+    const wanted = state === 'delayed' ? [Status.delayed] : [Status.acquired, Status.staged];
+    return this.#table.page(wanted, from, limit).map((row) => {
+      const holder = this.#holders.of(row)?.name;
+      return {
+        offset: row.offset,
+        attempts: row.attempts,
+        dueMs: state === 'delayed' ? row.timeMs : undefined,
+        memberId: typeof holder === 'string' ? holder : undefined,
+      };
+    });
+  }
+
+  /** Finishes a scanned record without a dead letter. A worker that holds it loses it. */
+  remove(at: Offset): ChangeOutcome {
+    const row = this.#table.find(at);
+    if (row === undefined || row.status === Status.dying) return 'finished';
+    if (row.status === Status.staged) return 'staged';
+    if (row.status === Status.blocked) this.#unlink(row);
+    if (row.status === Status.acquired) this.#revoked.add(at);
+    const [oldest = at] = this.#revoked;
+    if (this.#revoked.size > this.#policy.maxInFlight) this.#revoked.delete(oldest);
+    this.counters.cancelled++;
+    this.#finish(row);
+    return 'done';
+  }
+
+  /** Ends a scanned record's delay or backoff. It still waits for the previous record of its key. */
+  promote(at: Offset): ChangeOutcome {
+    const row = this.#table.find(at);
+    if (row === undefined || row.status === Status.dying) return 'finished';
+    if (row.status === Status.acquired || row.status === Status.staged) return 'running';
+    if (row.status === Status.blocked) row.timeMs = 0;
+    if (row.status === Status.delayed) this.#schedule(row, 0);
+    this.#markChanged(at);
+    return 'done';
   }
 
   /** Gives up the records that the log no longer has. A worker may still finish those that it holds. */
@@ -458,6 +549,22 @@ export class SharePartition {
     previous.successor = row.offset;
     row.timeMs = dueMs;
     row.status = Status.blocked;
+  }
+
+  /** Takes a blocked record out of its key's chain, so that finishing it unblocks nothing. */
+  #unlink(row: Row): void {
+    const previous = this.#table.predecessorOf(row.offset);
+    invariant(previous !== undefined, 'a blocked record follows another of its key');
+    previous.successor = row.successor;
+    if (row.successor === 0) this.#lastOfKey.set(row.keyHash, previous.offset);
+    row.keyHash = 0;
+  }
+
+  #followRate(): void {
+    const { rateShare } = this.#policy;
+    if (rateShare === undefined) this.#limiter = undefined;
+    else if (!this.#limiter?.enforces(rateShare))
+      this.#limiter = new RateLimiter(rateShare, this.#time.nowMs, this.#time.wallMs);
   }
 
   #schedule(row: Row, dueMs: number): void {

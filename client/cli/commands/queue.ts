@@ -1,10 +1,10 @@
-/** `highwater queue create|alter|list|describe|reset|redrive|delete`. */
+/** `highwater queue create|alter|list|describe|pause|resume|reset|redrive|delete`. */
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { ignoreUnavailable } from '../../admin/statistics.ts';
 import type { QueueInfo } from '../../queue/queue-admin.ts';
 import { type QueueConfig, toSettingChanges } from '../../queue/queue-config.ts';
-import { choiceOption, durationOption, integerOption } from '../arguments.ts';
+import { choiceOption, durationOption, integerOption, parseInteger } from '../arguments.ts';
 import {
   type Command,
   type CommandContext,
@@ -17,6 +17,7 @@ import { clusterOptions, withClient } from '../connection.ts';
 import { plural, type Row } from '../output.ts';
 import { parseSettingChanges, resetSettingOption } from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
+import { toBaseUnit } from '../units.ts';
 import { parseReset, resetOptions } from './group.ts';
 
 /** How long `queue list` spends on counting jobs. */
@@ -59,6 +60,11 @@ const settingOptions: readonly CommandOption[] = [
     name: 'lock',
     value: 'DURATION',
     description: 'How long the jobs of a crashed worker stay locked (initially 30s).',
+  },
+  {
+    name: 'rate',
+    value: 'RATE',
+    description: 'Most deliveries to all workers, such as 50/s, 100/15m or none (initially none).',
   },
   {
     name: 'from',
@@ -121,6 +127,35 @@ export const queueAlterCommand: Command = {
     }),
 };
 
+export const queuePauseCommand: Command = {
+  positionals: ['<queue>'],
+  options: clusterOptions,
+  examples: ['highwater queue pause mail'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [queue = ''] = context.positionals;
+      await admin.pauseQueue(queue, { signal: context.signal });
+      context.output.result(`Paused queue "${queue}". Running jobs continue.`, {
+        queue,
+        paused: true,
+      });
+      return exitCodes.ok;
+    }),
+};
+
+export const queueResumeCommand: Command = {
+  positionals: ['<queue>'],
+  options: clusterOptions,
+  examples: ['highwater queue resume mail'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const [queue = ''] = context.positionals;
+      await admin.resumeQueue(queue, { signal: context.signal });
+      context.output.result(`Resumed queue "${queue}".`, { queue, paused: false });
+      return exitCodes.ok;
+    }),
+};
+
 export const queueListCommand: Command = {
   options: clusterOptions,
   examples: ['highwater queue list', 'highwater queue list --json | jq .ready'],
@@ -139,7 +174,7 @@ export const queueListCommand: Command = {
           .catch(ignoreUnavailable);
         if (info !== undefined) rows.set(name, summaryRow(info));
       });
-      output.rows(['queue', 'topics', 'workers', ...countColumns], [...rows.values()]);
+      output.rows(['queue', 'topics', 'workers', ...countColumns, 'paused'], [...rows.values()]);
       return exitCodes.ok;
     }),
 };
@@ -161,14 +196,17 @@ export const queueDescribeCommand: Command = {
       } = context;
       const { settings, workers, partitions, deadLetterOwner, deadLetterBlockedReason } =
         await admin.describeQueue(name, { signal });
-      output.print(`Queue "${name}" has ${plural(workers.length, 'worker')}.`);
+      output.print(
+        `Queue "${name}" ${settings.paused ? 'is paused and ' : ''}has ${plural(workers.length, 'worker')}.`,
+      );
       if (deadLetterBlockedReason !== undefined)
         output.print(`Dead letters are blocked: ${deadLetterBlockedReason}.`);
       if (context.has('settings')) {
-        const { retry, from, ...rest } = settings;
+        const { retry, from, rate, ...rest } = settings;
         output.value({
           ...rest,
           deadLetterOwner,
+          rate: rate && `${rate.limit}/${rate.intervalMs}ms`,
           backoffMs: retry.initialDelayMs,
           maxBackoffMs: retry.maxDelayMs,
           from: typeof from === 'string' ? from : `-${from.agoMs}ms`,
@@ -238,7 +276,9 @@ export const queueRedriveCommand: Command = {
         { signal: context.signal },
       );
       const others =
-        skipped === 0 ? '' : `, skipping ${plural(skipped, 'foreign or incomplete record')}`;
+        skipped === 0
+          ? ''
+          : `, skipping ${plural(skipped, 'foreign, duplicate or incomplete record')}`;
       context.output.result(
         `${dryRun ? 'Would send' : 'Sent'} ${plural(redriven, 'dead letter')} back to queue "${queue}"${others}.`,
         { queue, redriven, skipped, dryRun },
@@ -277,7 +317,22 @@ function parseConfig(context: CommandContext): QueueConfig {
     },
     lockMs: durationOption(context, 'lock'),
     from: choiceOption(context, 'from', ['earliest', 'latest']),
+    rate: parseRate(context.option('rate')),
     config: parseSettingChanges(context, queueSettings),
+  };
+}
+
+function parseRate(text: string | undefined): QueueConfig['rate'] {
+  if (text === undefined) return undefined;
+  if (text === 'none') return null;
+  const [, limit, count, unit] = /^(\d+)\/(\d*)([a-z]+)$/.exec(text) ?? [];
+  if (limit === undefined)
+    throw new UsageError(
+      `--rate ${JSON.stringify(text)}: expected a count per duration, such as 50/s or 100/15m, or none`,
+    );
+  return {
+    limit: parseInteger(limit, '--rate', 1),
+    intervalMs: Number(toBaseUnit(`${count || 1}${unit}`, 'ms', '--rate')),
   };
 }
 
@@ -286,6 +341,7 @@ function summaryRow(info: QueueInfo) {
     queue: info.name,
     topics: [...new Set(info.partitions.map(({ topic }) => topic))],
     workers: info.workers.length,
+    paused: info.settings.paused,
     ...Object.fromEntries(countColumns.map((column) => [column, info[column]])),
   };
 }

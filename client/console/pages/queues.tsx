@@ -1,4 +1,4 @@
-/** Queues: their jobs by state, workers and settings, and redriving dead letters. */
+/** Queues: their jobs by state, workers and settings, and the actions on a whole queue. */
 import type {
   JobCountsView,
   QueueRow,
@@ -13,6 +13,7 @@ import { Loaded, Page, Panel, Pill, Tile } from '../components/layout.tsx';
 import { formatAge, formatCount, formatKnown, plural } from '../core/format.ts';
 import { useResource } from '../requests.ts';
 import { href, queryValue } from '../route.ts';
+import { JobsPanel } from './jobs.tsx';
 
 const countColumns: readonly Column<JobCountsView>[] = [
   numberColumn('Ready', ({ ready }) => ready),
@@ -23,7 +24,14 @@ const countColumns: readonly Column<JobCountsView>[] = [
 ];
 
 const queueColumns: readonly Column<QueueRow>[] = [
-  { title: 'Name', cell: ({ name }) => <a href={href('queues', name)}>{name}</a> },
+  {
+    title: 'Name',
+    cell: ({ name, paused }) => (
+      <>
+        <a href={href('queues', name)}>{name}</a> {paused && <Pill tone="warn">paused</Pill>}
+      </>
+    ),
+  },
   numberColumn('Workers', ({ workerCount }) => workerCount),
   ...countColumns,
 ];
@@ -55,6 +63,11 @@ const settingColumns: readonly Column<QueueView['settings']>[] = [
       initialDelayMs === 0 ? 'none' : `${formatAge(initialDelayMs)} to ${formatAge(maxDelayMs)}`,
   },
   { title: 'Lock', cell: ({ lockMs }) => formatAge(lockMs) },
+  {
+    title: 'Rate limit',
+    cell: ({ rate }) =>
+      rate ? `${formatCount(rate.limit)} per ${formatAge(rate.intervalMs)}` : 'none',
+  },
   { title: 'Order', cell: ({ order }) => order },
   { title: 'Delays', cell: ({ delays }) => (delays ? 'on' : 'off') },
   {
@@ -108,17 +121,27 @@ export function QueuePage({ name }: { readonly name: string }) {
       parent={['Queues', '#/queues']}
       status={
         data && (
-          <Pill tone={data.workers.length > 0 ? 'good' : 'warn'}>
+          <Pill tone={data.workers.length > 0 && !data.settings.paused ? 'good' : 'warn'}>
+            {data.settings.paused && 'paused, '}
             {plural(data.workers.length, 'worker')}
           </Pill>
         )
       }
-      actions={data?.settings.deadLetter && <Redrive name={name} onDone={reload} />}
+      actions={
+        data && (
+          <>
+            <Pause queue={data} onDone={reload} />
+            <RateLimit queue={data} onDone={reload} />
+            {data.settings.deadLetter && <Redrive name={name} onDone={reload} />}
+          </>
+        )
+      }
     >
       <Loaded resource={resource}>
         {(queue) => (
           <>
             <CountTiles {...queue} />
+            <JobsPanel queue={queue} onChange={reload} />
             <Panel title="Partitions">
               <DataTable
                 columns={partitionColumns}
@@ -166,6 +189,61 @@ function CountTiles({ ready, inFlight, delayed, dead, oldestAgeMs }: JobCountsVi
   );
 }
 
+interface ControlProps {
+  readonly queue: QueueView;
+  readonly onDone: () => void;
+}
+
+function Pause({ queue: { name, settings }, onDone }: ControlProps) {
+  const label = settings.paused ? 'Resume' : 'Pause';
+  const submit = async () => {
+    await post(`/api/actions/${label.toLowerCase()}-queue`, { name });
+    onDone();
+    return `${label}d ${name}.`;
+  };
+  // The key closes an open dialog if someone else makes the change, or it would do the opposite.
+  return (
+    <Action key={label} label={label} title={`${label} ${name}`} confirm={label} submit={submit}>
+      <p>
+        While a queue is paused, workers finish their running jobs and receive no more. Producers
+        can still add jobs.
+      </p>
+    </Action>
+  );
+}
+
+function RateLimit({ queue: { name, settings }, onDone }: ControlProps) {
+  return (
+    <Action
+      label="Limit rate"
+      confirm="Save"
+      submit={async (values) => {
+        await post('/api/actions/set-queue-rate', { ...values, name });
+        onDone();
+        return `Changed the rate limit of ${name}.`;
+      }}
+    >
+      <Field label="Jobs" hint="Each partition gets an equal part. Leave it empty for no limit.">
+        <input
+          name="limit"
+          type="number"
+          min="1"
+          defaultValue={String(settings.rate?.limit ?? '')}
+        />
+      </Field>
+      <Field label="Interval in milliseconds">
+        <input
+          name="intervalMs"
+          type="number"
+          min="100"
+          defaultValue={String(settings.rate?.intervalMs ?? 1_000)}
+          required
+        />
+      </Field>
+    </Action>
+  );
+}
+
 function Redrive({ name, onDone }: { readonly name: string; readonly onDone: () => void }) {
   return (
     <Action
@@ -181,8 +259,8 @@ function Redrive({ name, onDone }: { readonly name: string; readonly onDone: () 
       }}
     >
       <p>
-        Dead letters that have not been redriven are appended to their original partitions as new
-        jobs. Other readers of those topics see them too.
+        Dead letters that have not been retried or cancelled are appended to their original
+        partitions as new jobs. Other queues skip them, but consumer groups see them.
       </p>
       <Field label="At most" hint="For more than 10,000, use highwater queue redrive.">
         <input name="limit" type="number" min="1" max="10000" defaultValue="1000" required />

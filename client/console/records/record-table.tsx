@@ -154,9 +154,9 @@ export function SendBack({ topic, records, label }: ListProps & { readonly label
   return (
     <Action label={label} confirm="Send" submit={submit}>
       <p>
-        This copies {plural(letters.length, 'dead letter')} to <b>{sources}</b>, where every group
-        will receive the copies. The originals stay in {topic}. In a compacted topic, a copy
-        replaces any newer value of its key.
+        This copies {plural(letters.length, 'dead letter')} to <b>{sources}</b>, where every
+        consumer group will receive the copies. Queues run only their own. The originals stay in{' '}
+        {topic}. In a compacted topic, a copy replaces any newer value of its key.
       </p>
     </Action>
   );

@@ -7,7 +7,10 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { deadLetterPrefixSetting } from '../../../proto/model/broker-settings.ts';
+import {
+  deadLetterCreationSetting,
+  deadLetterPrefixSetting,
+} from '../../../proto/model/broker-settings.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import {
   defaultQueueSettings,
@@ -100,7 +103,9 @@ function checkTopics(
         'errors.deadletterqueue.topic.name',
         `dead-letter topic "${deadLetter}" must start with "${prefix}", the cluster's ${deadLetterPrefixSetting}`,
       );
-    added.push(deadLetter);
+    // The broker validates the change before it creates the topic.
+    const mayBeMissing = clusterSetting(image, deadLetterCreationSetting) === 'true';
+    if (!mayBeMissing || topicNamed(image, deadLetter) !== undefined) added.push(deadLetter);
   }
   for (const name of added) {
     const topic = topicNamed(image, name);

@@ -5,7 +5,11 @@ import { startCluster } from '../../sim/scenarios/setup.ts';
 import { readAll } from '../support/records.ts';
 
 /** Starts complete nodes on virtual time, with the queue `mail` on the topics `jobs` and `dead`. */
-export async function startQueue(config: Omit<QueueConfig, 'topics'> = {}, brokers: 1 | 3 = 1) {
+export async function startQueue(
+  config: Omit<QueueConfig, 'topics'> = {},
+  brokers: 1 | 3 = 1,
+  overrides?: Parameters<typeof startCluster>[2],
+) {
   const {
     world: { time },
     cluster,
@@ -13,6 +17,7 @@ export async function startQueue(config: Omit<QueueConfig, 'topics'> = {}, broke
   } = await startCluster(
     brokers === 1 ? ['broker,controller'] : ['controller', 'broker', 'broker', 'broker'],
     2_000,
+    overrides,
   );
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   for (const name of ['jobs', 'dead', 'results'])

@@ -31,12 +31,16 @@ describe('redriveQueue', () => {
     expect(String(letter?.header('__dlq.errors.delivery.count'))).toBe('1');
     await q.run(q.client.admin.redriveQueue('mail'));
     const [, again] = await q.read('jobs');
-    expect([again?.key, again?.text(), again?.headers]).toEqual([null, 'a', []]);
+    expect([again?.key, again?.text()]).toEqual([null, 'a']);
+    expect(again?.headers.map(({ key, value }) => `${key}=${value}`)).toEqual([
+      'highwater.redrive.group=mail',
+      'highwater.redrive.origin=jobs/0@0',
+    ]);
   });
 
   it('skips the letters of a queue that does not copy its dead records', async () => {
     const q = await startQueue({
-      config: { 'errors.deadletterqueue.copy.record.enable': 'False' },
+      config: { 'errors.deadletterqueue.copy.record.enable': false },
     });
     await q.send('secret');
     await q.run((await q.take()).job.reject());
@@ -66,6 +70,5 @@ describe('redriveQueue', () => {
     expect(await q.run(redrive())).toMatchObject({ redriven: 0 });
     const jobs = await q.read('jobs');
     expect(jobs.map((job) => job.text()).join('')).toBe('abcabc');
-    expect(jobs.flatMap(({ headers }) => headers)).toEqual([]);
   });
 });

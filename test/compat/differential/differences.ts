@@ -696,9 +696,9 @@ const transactions: Difference[] = [
 const shareGroups: Difference[] = [
   {
     kafka:
-      'In 4.4, a dead letter omits its record by default. Its topic must opt in and start with `dlq.`, and can be created automatically.',
+      'In 4.4, a dead letter omits its record by default. Its topic must opt in and start with `dlq.`, and automatic creation waits for the first dead letter.',
     highwater:
-      'It includes the record by default. Its topic must exist, and needs no opt-in or, by default, prefix.',
+      'It includes the record by default. Its topic needs no opt-in or, by default, prefix. Automatic creation happens when a client names the topic, and needs its permission.',
     reason:
       'A redrive needs the record, and whoever names the topic must be allowed to write to it.',
   },

@@ -29,6 +29,105 @@ export const queueMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'queue-controls/ignore-pause',
+    rule: 'S77',
+    breaks: 'A paused queue delivers records.',
+    patches: [
+      { file, find: 'if (this.#policy.paused) return 0;', replace: '' },
+      { file, find: 'if (this.#policy.paused) return [];', replace: '' },
+    ],
+  },
+  {
+    name: 'queue-controls/confirm-pause-early',
+    rule: 'S77',
+    breaks: 'A pause is confirmed before the leaders know of it.',
+    patches: [
+      {
+        file: 'broker/queue/queue-progress.ts',
+        find: 'if (revision !== undefined)',
+        replace: 'if (false)',
+      },
+    ],
+  },
+  {
+    name: 'queue-controls/whole-rate-per-partition',
+    rule: 'S78',
+    breaks: 'Every partition delivers at the rate of the whole queue.',
+    patches: [
+      {
+        file: 'broker/queue/core/rate-limiter.ts',
+        find: 'spacingMs * partitions',
+        replace: 'spacingMs',
+      },
+    ],
+  },
+  {
+    name: 'queue-controls/reuse-turns',
+    rule: 'S78',
+    breaks: 'A new leader uses the turns of its predecessor again.',
+    patches: [
+      {
+        file: 'broker/queue/core/rate-limiter.ts',
+        find: 'this.#lastUsed = this.#turnAt(nowMs);',
+        replace: 'this.#lastUsed = -Infinity;',
+      },
+    ],
+  },
+  {
+    name: 'queue-controls/cancel-unblocks-key',
+    rule: 'S79',
+    breaks: 'Cancelling a blocked record lets the next of its key overtake.',
+    patches: [{ file, find: 'if (row.status === Status.blocked) this.#unlink(row);', replace: '' }],
+  },
+  {
+    name: 'queue-controls/confirm-cancel-early',
+    rule: 'S79',
+    breaks: 'A cancellation is confirmed before it is stored.',
+    patches: [
+      {
+        file: 'broker/queue/share-jobs.ts',
+        find: 'await leader.commit(); if (outcome',
+        replace: 'if (outcome',
+      },
+    ],
+  },
+  {
+    name: 'queue-controls/redrive-every-queue',
+    rule: 'S80',
+    breaks: "A queue runs the copy of another queue's dead letter.",
+    patches: [
+      {
+        file: 'broker/queue/record-source.ts',
+        find: 'return isCopy &&',
+        replace: 'return false &&',
+      },
+    ],
+  },
+  {
+    name: 'queue-controls/forget-single-retry',
+    rule: 'S80',
+    breaks: 'A redrive copies a dead job that was retried on its own.',
+    patches: [
+      {
+        file: 'client/queue/redrive.ts',
+        find: 'metadata: settled.metadata',
+        replace: "metadata: ''",
+      },
+    ],
+  },
+  {
+    name: 'queue-controls/expire-redrive-offsets',
+    rule: 'S80',
+    breaks: 'The record of settled dead letters expires like idle offsets.',
+    patches: [
+      {
+        file: 'proto/model/delivery.ts',
+        find: 'group.endsWith(redriveGroupSuffix)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'queue/ignore-key-order',
     rule: 'S33',
     breaks: 'A record does not wait for the previous one of its key.',

@@ -60,8 +60,9 @@ export function connectClient(cluster: SimCluster): Promise<Client> {
 export async function startCluster(
   roles: ClusterSwarm['roles'],
   warmUpMs: number,
+  overrides?: Parameters<typeof createCluster>[1],
 ): Promise<ReturnType<typeof createCluster> & { readonly client: Client }> {
-  const { world, cluster } = createCluster(roles);
+  const { world, cluster } = createCluster(roles, overrides);
   for (const node of cluster.nodes) node.start();
   await world.time.advance(warmUpMs);
   return { world, cluster, client: await world.time.complete(connectClient(cluster), 30_000) };

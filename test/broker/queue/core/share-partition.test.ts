@@ -251,3 +251,63 @@ describe('a shortened log', () => {
     expect(queue.take()).toEqual([0, 1]);
   });
 });
+
+describe("an operator's controls", () => {
+  const sameKey = (length: number) => Array.from({ length }, () => ({ keyHash: 1 }));
+
+  it('does not deliver records that were reserved before a pause', () => {
+    const { share } = new Fixture(plain(1));
+    const reserved = share.reserve({ memberId: 'a', maxRecords: 1 });
+    share.advance({ nowMs: 0, wallMs: 0 }, { ...defaultQueueSettings, paused: true });
+    expect(share.acquire(reserved)).toEqual([]);
+  });
+
+  it('holds concurrent requests for whole batches to the rate', () => {
+    const queue = new Fixture(plain(50), {
+      rateShare: { limit: 20, intervalMs: 1_000, partitions: 1, place: 0 },
+    });
+    queue.wait(60_000);
+    const reserve = (memberId: string) =>
+      queue.share.reserve({ memberId, maxRecords: 1, wholeBatches: true });
+    expect([reserve('a'), reserve('b')]).toEqual([[0, 1], []]);
+    expect(queue.share.wakeAtMs).toBe(60_050);
+  });
+
+  it.each([0, 1, 2])('keeps the order of a key whose record %i of 3 is removed', (at) => {
+    const queue = new Fixture(sameKey(3));
+    expect(queue.share.remove(offset(at))).toBe('done');
+    queue.append(sameKey(1));
+    for (const next of [0, 1, 2, 3].filter((each) => each !== at)) {
+      expect(queue.take()).toEqual([next]);
+      queue.ack(next, 'accept');
+    }
+  });
+
+  it("accepts the rest of a Kafka consumer's batch after one record was removed", () => {
+    const queue = new Fixture(plain(3));
+    queue.take();
+    queue.share.remove(offset(1));
+    expect(queue.ack(1, 'renew')).toBe('RECORD_FINISHED');
+    expect(queue.share.acknowledge({ memberId: 'a', atomic: true }, [range(0, 2)])).toEqual([]);
+    expect(queue.share.startOffset).toBe(3);
+  });
+
+  it('leaves records to their transaction or dead letter', () => {
+    const queue = new Fixture(plain(2));
+    queue.take();
+    queue.share.acknowledge({ memberId: 'a', transaction }, [range(0, 0)]);
+    queue.ack(1, 'reject');
+    expect([0, 1].map((at) => queue.share.remove(offset(at)))).toEqual(['staged', 'finished']);
+    expect(queue.share.counts).toMatchObject({ held: 1, dying: 1 });
+  });
+
+  it('stores the end of a delay, and still lets the record wait for its key', () => {
+    const queue = new Fixture([{ keyHash: 1 }, { keyHash: 1, dueMs: 5_000 }]);
+    queue.share.takeChanges();
+    queue.share.promote(offset(1));
+    queue.failOver();
+    expect(queue.take()).toEqual([0]);
+    queue.ack(0, 'accept');
+    expect(queue.take()).toEqual([1]);
+  });
+});

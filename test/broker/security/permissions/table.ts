@@ -124,6 +124,7 @@ const guard = { name: 'absent', token: 1n };
 const worker = { queue: 'absent', memberId: 'm' };
 const absentNode = { nodeId: nodeId(9) };
 const queueTopics = new Map([['queue.topics', 'orders']]);
+const absentJob = { name: 'chores', topic: 'orders', offset: offset(1_000_000) };
 const deadLetterTopic = new Map([['errors.deadletterqueue.topic.name', 'absent']]);
 
 function recordBatch(isTransactional: boolean): Buffer {
@@ -270,6 +271,9 @@ const grpcRows = [
     'read group chores',
     'read topic orders',
   ),
+  grpc(queueService.listJobs, absentJob, 'describe group chores', 'read topic orders'),
+  grpc(queueService.cancelJob, absentJob, 'read group chores', 'read topic orders'),
+  grpc(queueService.retryJob, absentJob, 'read group chores', 'read topic orders'),
   grpc(queueService.deleteQueue, { name: 'absent' }, 'delete group absent'),
   grpc(
     queueService.queueHeartbeat,
@@ -618,6 +622,17 @@ const httpRows = [
   http('/api/actions/release-lock?name=absent&token=1', 'delete lock absent'),
   listing('chores', http('/api/queues', 'describe group chores')),
   http('/api/queue?name=chores', 'describe group chores'),
+  http('/api/jobs?name=chores&state=dead', 'describe group chores'),
+  ...['pause-queue', 'resume-queue', 'set-queue-rate'].map((action) =>
+    http(`/api/actions/${action}?name=chores`, 'alter-configs group chores'),
+  ),
+  ...['cancel-job', 'retry-job'].map((action) =>
+    http(
+      `/api/actions/${action}?name=chores&job=orders/0@1000000`,
+      'read group chores',
+      'read topic orders',
+    ),
+  ),
   http('/api/actions/redrive-queue?name=chores&limit=1', 'describe group chores'),
   http('/api/usage'),
   http('/api/controls'),

@@ -1,5 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import type { Command } from '../../../../client/cli/command.ts';
+import {
+  queueCancelCommand,
+  queueJobsCommand,
+  queueRetryCommand,
+} from '../../../../client/cli/commands/jobs.ts';
 import { produceCommand } from '../../../../client/cli/commands/produce.ts';
 import {
   queueAlterCommand,
@@ -7,8 +12,10 @@ import {
   queueDeleteCommand,
   queueDescribeCommand,
   queueListCommand,
+  queuePauseCommand,
   queueRedriveCommand,
   queueResetCommand,
+  queueResumeCommand,
 } from '../../../../client/cli/commands/queue.ts';
 import { startQueue } from '../../queue/queue-cluster.ts';
 import { runSimulated } from '../../support/run-command.ts';
@@ -44,6 +51,26 @@ describe('highwater queue', () => {
     expect(await cli(queueRedriveCommand, 'sms')).toContain('has no dead-letter topic');
     await cli(queueDeleteCommand, 'sms --yes');
     expect(await cli(queueListCommand)).not.toContain('sms');
+  });
+
+  it('pauses a queue, limits its rate, and lists, retries and cancels jobs', async () => {
+    const { cli } = await setUp();
+    await cli(queuePauseCommand, 'mail');
+    expect(await cli(queueAlterCommand, 'mail --rate 5')).toContain('such as 50/s');
+    await cli(queueAlterCommand, 'mail --rate 5/m');
+    expect(await cli(queueDescribeCommand, 'mail --settings')).toMatch(
+      /is paused.*rate +5\/60000ms/s,
+    );
+    await cli(queueResumeCommand, 'mail');
+    await cli(queueAlterCommand, 'mail --rate none');
+    expect(await cli(queueDescribeCommand, 'mail --settings')).toMatch(/paused +false.*rate +-/s);
+    await cli(produceCommand, 'jobs --delay 1h', 'a\u001bb\nc\n');
+    expect(await cli(queueJobsCommand, 'mail --state delayed --limit 1')).toMatch(
+      /jobs\/0@0 +0 +\S+Z +- +a b\n.*--from jobs\/0@1/,
+    );
+    expect(await cli(queueRetryCommand, 'mail jobs/0@0')).toContain('is ready.');
+    expect(await cli(queueCancelCommand, 'mail jobs/0@1')).toContain('Cancelled');
+    expect(await cli(queueJobsCommand, 'mail --state delayed --json')).toBe('');
   });
 
   it('counts, redrives and discards jobs', async () => {
