@@ -29,7 +29,7 @@ export type {
 } from '../proto/model/topic-config.ts';
 export type { InheritableSettingName } from '../proto/model/topic-defaults.ts';
 export type { TopicSettingName, TopicSettingValue } from '../proto/model/topic-settings.ts';
-export type { ByteSize, Duration } from '../proto/model/units.ts';
+export type { ByteSize, Duration, QuantityFor } from '../proto/model/units.ts';
 export type { UserInfo } from '../proto/model/users.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
 export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';

@@ -7,7 +7,7 @@ import type * as Otel from '@opentelemetry/api';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { findRecordError, headerPairs, type ProducerRecord } from './producer/producer-record.ts';
 import type { ReadRecord } from './reader/read-record.ts';
-import { preview } from './typed/codecs.ts';
+import { preview } from './typed/value-errors.ts';
 
 interface Position {
   readonly partition: number;

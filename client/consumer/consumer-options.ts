@@ -5,9 +5,9 @@ import type { TopicPartition } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { type Isolation, isolations } from '../reader/reader-options.ts';
-import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
+import { preview } from '../typed/value-errors.ts';
 import {
   formatValue,
   type InMs,

@@ -147,8 +147,11 @@ export class Consumer<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDi
    * aborts and `handler` gets its records again, so its other side effects can repeat. Resolves when
    * the consumer is closed.
    *
-   * @throws The handler's error, after aborting and rewinding. After `OUTCOME_UNKNOWN` the consumer
-   * is closed, because only a new one can learn from the group where to continue.
+   * A failed attempt's output is never committed, and a dead letter commits with its record's offset.
+   *
+   * @throws `HANDLER_FAILED`, or the code of a Highwater error, if a record fails and there is no
+   * `deadLetter`. It names the offset, and the handler's error is its cause. After `OUTCOME_UNKNOWN` the
+   * consumer is closed, because only a new one can learn from the group where to continue.
    * @example
    * ```ts
    * await consumer.transform((record, tx) => {

@@ -79,9 +79,13 @@ export class OffsetCommitter {
   }
 
   /** Adds an offset to a transaction, which sends all of them together just before it commits. */
-  stage(transaction: Transaction, owned: OwnedPartition, upTo: HandledUpTo): void {
+  stage(
+    transaction: Transaction,
+    owned: OwnedPartition,
+    upTo: HandledUpTo,
+    { seekId, epochs }: Pick<OwnedPartition, 'seekId' | 'epochs'> = owned,
+  ): void {
     const commits = this.#staged.get(transaction) ?? this.#join(transaction);
-    const { seekId, epochs } = owned;
     const known = commits.get(seekId);
     if (known === undefined)
       commits.set(seekId, { owned, seekId, epochs, upTo, finished: '', waiters: [] });

@@ -2,12 +2,11 @@
  * The exactly-once loop behind `Consumer.transform`. Each transaction covers the records that are
  * ready, so it is short when the input is quiet and large under load.
  *
- * A record stays in flight until its transaction ends. A rebalance therefore waits for the commit,
- * and an abort rewinds to the last committed record.
+ * A record stays in flight until it is committed, so a rebalance waits for the commit. When a record
+ * causes an abort, the others are kept for the next transaction. Any other abort rewinds the consumer.
  */
 
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
@@ -23,8 +22,14 @@ import {
   validateOptions,
   withDurations,
 } from '../validation.ts';
+import { untilAborted } from '../waiting.ts';
 import type { ConsumerPipeline } from './consumer-pipeline.ts';
+import { committableCount } from './core/transform-progress.ts';
+import { FailurePolicy } from './failure-policy.ts';
+import { KeyedTasks } from './keyed-tasks.ts';
 import type { Delivery } from './record-source.ts';
+import { concurrencyOf, type RunOptions, runOptionNames } from './run-options.ts';
+import { type TransformContext, TransformRecord } from './transform-record.ts';
 
 /** Handles one record within a transaction. It runs again for that record if the transaction aborts. */
 export type TransformHandler<Item = ReadRecord> = (
@@ -33,7 +38,7 @@ export type TransformHandler<Item = ReadRecord> = (
 ) => unknown;
 
 /** Options for {@link Consumer.transform}. */
-export interface TransformOptions {
+export interface TransformOptions extends RunOptions {
   /**
    * The producer that runs the transactions. Give it a stable `transactionalId`, so that a restart
    * aborts its predecessor's transaction at once instead of waiting for the timeout.
@@ -54,6 +59,15 @@ export interface TransformOptions {
 }
 
 const defaultTimeoutMs = 10_000;
+/** Aborts a transaction. Its code lets the error of a failed send take precedence. */
+class UnfinishedOutput extends HighwaterError {
+  constructor() {
+    super('TRANSACTION_ABORTED', 'the transaction holds the output of an unfinished record');
+  }
+}
+
+/** How soon a retry delay notices a close or rebalance. */
+const cancelCheckMs = 100;
 const backoff = { minMs: 20, maxMs: 1_000 };
 /** Failures that a new transaction can overcome, although the same request cannot. */
 const transientCodes: ReadonlySet<ErrorCode> = new Set([
@@ -68,11 +82,16 @@ const transientCodes: ReadonlySet<ErrorCode> = new Set([
 export class TransformLoop {
   readonly #context: ClientContext;
   readonly #pipeline: ConsumerPipeline;
-  readonly #handler: TransformHandler;
+  readonly #shared: TransformContext;
   readonly #producer: Producer;
   readonly #ownsProducer: boolean;
   readonly #maxRecords: number;
   readonly #commitIntervalMs: number;
+  readonly #concurrency: number;
+  /** The delivered records that are not committed yet, in order. */
+  #pending: TransformRecord[] = [];
+  /** Halved when a transaction fails, because a slow record could make the same one time out forever. */
+  #recordLimit: number;
 
   constructor(
     context: ClientContext,
@@ -82,7 +101,7 @@ export class TransformLoop {
   ) {
     rejectUnknownOptions(
       validateOptions(options, 'transform'),
-      { producer: true, maxRecords: true, commitIntervalMs: true },
+      { ...runOptionNames, producer: true, maxRecords: true, commitIntervalMs: true },
       'transform',
     );
     const { producer, maxRecords = 1_000, commitIntervalMs = 100 } = withDurations(options);
@@ -90,9 +109,12 @@ export class TransformLoop {
       throw invalidRequest('transform: producer must be a result of client.producer()');
     this.#context = context;
     this.#pipeline = pipeline;
-    this.#handler = handler;
+    const policy = new FailurePolicy(context, pipeline, options);
+    this.#shared = { client: context, pipeline, policy, handler };
+    this.#concurrency = concurrencyOf(options);
     this.#maxRecords = validateCount(maxRecords, 1, 'maxRecords');
     this.#commitIntervalMs = validateCount(commitIntervalMs, 0, 'commitIntervalMs');
+    this.#recordLimit = this.#maxRecords;
     this.#ownsProducer = producer === undefined;
     this.#producer =
       producer ??
@@ -112,8 +134,10 @@ export class TransformLoop {
     };
     listenForAbort(signal, closeProducer);
     try {
+      await this.#shared.policy.checkTopic('transform');
       await this.#loop();
     } finally {
+      this.#rewind();
       signal.removeEventListener('abort', closeProducer);
       closeProducer();
     }
@@ -124,18 +148,24 @@ export class TransformLoop {
     const { runtime, log } = this.#context;
     const delays = new Backoff(backoff, runtime.random);
     while (!source.isFinished) {
+      this.#dropCancelled();
+      this.#pending[0]?.throwIfStopped();
+      const delayMs = this.#pending[0]?.delayMs ?? 0;
+      if (delayMs > 0) {
+        await sleep(runtime.clock, Math.min(delayMs, cancelCheckMs));
+        continue;
+      }
       try {
         // An empty transaction only aborts an earlier one that was left open. Its pending offsets
         // would keep the consumer from starting.
         await this.#producer.transaction(() => undefined);
-        const first = await source.nextRecord();
-        if (first === undefined) return;
-        await this.#transact(first);
+        if (this.#pending.length === 0 && !this.#add(await source.nextRecord())) return;
+        await this.#transact();
         delays.reset();
       } catch (caught) {
         if (signal.aborted && !isInDoubt(caught)) return;
         if (!isTransient(caught)) throw caught;
-
+        this.#rewind();
         log.warnPeriodically(
           'HIGHWATER_TRANSACTION_RETRIED',
           `A transaction of group "${settings.group}" was aborted and will be retried: ${caught.message}`,
@@ -148,30 +178,73 @@ export class TransformLoop {
     await source.nextRecord();
   }
 
-  async #transact(first: Delivery<ReadRecord>): Promise<void> {
-    const { clock } = this.#context.runtime;
-    const deliveries = [first];
+  /** Runs one transaction. It throws only if that fails for a reason other than its records. */
+  async #transact(): Promise<void> {
+    const records: TransformRecord[] = [];
     try {
-      await this.#producer.transaction(async (transaction) => {
-        const commitAtMs = clock.now() + this.#commitIntervalMs;
-        for (const { item, owned, offset } of deliveries) {
-          const upTo = {
-            offset: offsetAfter(offset, 1),
-            leaderEpoch: leaderEpoch(Math.max(0, item.leaderEpoch)),
-          };
-          this.#pipeline.committer.stage(transaction, owned, upTo);
-          await this.#handler(item, transaction);
-          if (deliveries.length >= this.#maxRecords || clock.now() >= commitAtMs) return;
-          const next = this.#pipeline.source.pollRecord() ?? (await this.#nextIfReady());
-          if (next !== undefined) deliveries.push(next);
-        }
+      const committed = await this.#producer.transaction(async (transaction) => {
+        await untilAborted(this.#handleReady(transaction, records), this.#pipeline.signal);
+        const count = committableCount(records);
+        if (count === 'abort' || this.#pipeline.signal.aborted) throw new UnfinishedOutput();
+        for (const record of records.slice(0, count)) record.stageOffset(transaction);
+        return count;
       });
+      for (const record of this.#pending.splice(0, committed)) record.onCommitted();
+      this.#recordLimit = Math.min(this.#maxRecords, 2 * this.#recordLimit);
     } catch (caught) {
-      for (const { owned, tracker, offset } of deliveries) owned.abandon(tracker, offset);
-      this.#pipeline.rewind();
+      const blamed = records.filter((record) => record.blameOutput(records.length === 1));
+      if (blamed.length > 0 || caught instanceof UnfinishedOutput) return;
+      this.#recordLimit = Math.max(1, Math.floor(records.length / 2));
       throw caught;
     }
-    for (const { owned, tracker, offset } of deliveries) owned.finish(tracker, offset);
+  }
+
+  /** Handles the records that are ready, until one does not finish. Adds each to `records`. */
+  async #handleReady(transaction: Transaction, records: TransformRecord[]): Promise<void> {
+    const { clock } = this.#context.runtime;
+    const { source } = this.#pipeline;
+    const openedAtMs = clock.now();
+    const tasks = new KeyedTasks(this.#concurrency);
+    // The position of the first record that did not finish. Starting a later one would be in vain.
+    let stoppedAt = Infinity;
+    const start = (record: TransformRecord): Promise<void> => {
+      record.reset();
+      const index = records.push(record);
+      return tasks.add(record.key, async () => {
+        if (index < stoppedAt) await record.run(transaction, openedAtMs);
+        if (!record.isFinished) stoppedAt = Math.min(stoppedAt, index);
+      });
+    };
+    try {
+      for (const record of this.#pending) {
+        if (stoppedAt < Infinity || (record.isSuspect && records.length > 0)) return;
+        await start(record);
+        if (record.isSuspect || stoppedAt < Infinity || records.length >= this.#recordLimit) return;
+        if (clock.now() >= openedAtMs + this.#commitIntervalMs) return;
+        if (records.length === this.#pending.length)
+          this.#add(source.pollRecord() ?? (await this.#nextIfReady()));
+      }
+    } finally {
+      await tasks.finished();
+    }
+  }
+
+  #add(delivery: Delivery<ReadRecord> | undefined): boolean {
+    if (delivery !== undefined) this.#pending.push(new TransformRecord(this.#shared, delivery));
+    return delivery !== undefined;
+  }
+
+  #dropCancelled(): void {
+    const cancelled = this.#pending.filter(({ isCancelled }) => isCancelled);
+    this.#pending = this.#pending.filter(({ isCancelled }) => !isCancelled);
+    for (const record of cancelled) record.abandon();
+  }
+
+  /** Gives up the uncommitted records, which are then delivered again. */
+  #rewind(): void {
+    if (this.#pending.length === 0) return;
+    for (const record of this.#pending.splice(0)) record.abandon();
+    this.#pipeline.rewind();
   }
 
   /** Returns the next record only if it has been fetched already. */

@@ -108,7 +108,7 @@ export class TransactionManager {
   ): Promise<Result> {
     const attempt: Attempt = { ref: await this.#begin(), partitions: new Set() };
     this.#attempt = attempt;
-    const transaction = new Transaction(this.#writer, (error) => doom(attempt, error));
+    const transaction = Transaction.begin(this.#writer, (error) => doom(attempt, error));
     const result = (async () => body(transaction))();
     await result.catch((caught: unknown) => doom(attempt, caught));
     const staged = await transaction.seal(attempt.failure === undefined ? attempt.ref : undefined);

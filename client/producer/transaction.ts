@@ -26,6 +26,15 @@ export interface TransactionalConsumer {
   stageOffset(transaction: Transaction, handled: ReadRecord | TypedRecord | ReadBatch): void;
 }
 
+/** Shared by a transaction and its parts. */
+interface TransactionState {
+  readonly writer: TransactionWriter;
+  readonly onFailure: (error: unknown) => void;
+  readonly pending: Set<Promise<unknown>>;
+  readonly staged: Set<StagedChanges>;
+  isSealed: boolean;
+}
+
 /**
  * A transaction in progress, passed to the callback of {@link Producer.transaction} or
  * {@link Consumer.transform}.
@@ -34,16 +43,36 @@ export interface TransactionalConsumer {
  * any operation fails, the transaction aborts, even if the callback catches the error.
  */
 export class Transaction {
-  readonly #writer: TransactionWriter;
-  readonly #pending = new Set<Promise<unknown>>();
-  readonly #staged = new Set<StagedChanges>();
-  readonly #onFailure: (error: unknown) => void;
-  #isSealed = false;
+  /**
+   * The errors of the operations that were started through this object.
+   * @internal
+   */
+  readonly failures: unknown[] = [];
+  readonly #state: TransactionState;
+  #isUsed = false;
+  #isDiscarded = false;
+
+  private constructor(state: TransactionState) {
+    this.#state = state;
+  }
 
   /** @internal */
-  constructor(writer: TransactionWriter, onFailure: (error: unknown) => void) {
-    this.#writer = writer;
-    this.#onFailure = onFailure;
+  static begin(writer: TransactionWriter, onFailure: (error: unknown) => void): Transaction {
+    return new Transaction({
+      writer,
+      onFailure,
+      pending: new Set(),
+      staged: new Set(),
+      isSealed: false,
+    });
+  }
+
+  /**
+   * Whether anything was sent or staged through this object.
+   * @internal
+   */
+  get isUsed(): boolean {
+    return this.#isUsed;
   }
 
   /** Sends one record. It resolves when the record is replicated, but readers see it only after the commit. */
@@ -51,7 +80,7 @@ export class Transaction {
     record: RecordFor<T>,
     options?: Pick<SendOptions, 'guard'>,
   ): Promise<Receipt> {
-    return this.#write(options, () => this.#writer.send<T>(record, options));
+    return this.#write(options, () => this.#state.writer.send<T>(record, options));
   }
 
   /** Sends many records with one promise. Do not modify them until it settles. */
@@ -59,7 +88,7 @@ export class Transaction {
     records: { readonly [Index in keyof Topics]: RecordFor<Topics[Index]> },
     options?: Pick<SendOptions, 'guard'>,
   ): Promise<SentBatch> {
-    return this.#write(options, () => this.#writer.sendBatch<Topics>(records, options));
+    return this.#write(options, () => this.#state.writer.sendBatch<Topics>(records, options));
   }
 
   /**
@@ -73,7 +102,7 @@ export class Transaction {
     consumer: TransactionalConsumer,
     handled: ReadRecord | TypedRecord | ReadBatch,
   ): void {
-    if (this.#isSealed) throw endedError();
+    if (this.#state.isSealed || this.#isDiscarded) throw endedError();
     try {
       if (typeof consumer?.stageOffset !== 'function')
         throw invalidRequest('commitOffset: expected a consumer as the first argument');
@@ -91,7 +120,7 @@ export class Transaction {
    * After an abort, {@link QueueWorker.run} retries the job. In a loop, call `job.retry()`.
    */
   ack(job: JobControls): void {
-    if (this.#isSealed) throw endedError();
+    if (this.#state.isSealed || this.#isDiscarded) throw endedError();
     const send = stageAck(job);
     if (send !== undefined) return this.stage({ send });
     const error = invalidRequest('ack: expected a job that a queue worker delivered');
@@ -101,7 +130,25 @@ export class Transaction {
 
   /** @internal */
   stage(changes: StagedChanges): void {
-    this.#staged.add(changes);
+    this.#isUsed = true;
+    this.#state.staged.add(changes);
+  }
+
+  /**
+   * Returns another handle on this transaction, which keeps track of its own operations.
+   * @internal
+   */
+  createPart(): Transaction {
+    return new Transaction(this.#state);
+  }
+
+  /**
+   * Refuses further operations through this object. A handler that has failed may still have branches
+   * running, whose output would commit beside that of its retry.
+   * @internal
+   */
+  discard(): void {
+    this.#isDiscarded = true;
   }
 
   /**
@@ -110,11 +157,11 @@ export class Transaction {
    * @internal
    */
   async seal(ref: TransactionRef | undefined): Promise<readonly StagedChanges[]> {
-    this.#isSealed = true;
-    if (ref === undefined) this.#staged.clear();
-    else for (const changes of this.#staged) void this.#track(changes.send(ref));
-    await Promise.all(this.#pending);
-    return [...this.#staged];
+    this.#state.isSealed = true;
+    if (ref === undefined) this.#state.staged.clear();
+    else for (const changes of this.#state.staged) void this.#track(changes.send(ref));
+    await Promise.all(this.#state.pending);
+    return [...this.#state.staged];
   }
 
   /** Refuses the producer's other options: `atomic` would commit in a transaction of its own. */
@@ -122,17 +169,28 @@ export class Transaction {
     options: Pick<SendOptions, 'guard'> | undefined,
     send: () => Promise<Result>,
   ): Promise<Result> {
-    if (this.#isSealed) return Promise.reject(endedError());
+    if (this.#state.isSealed || this.#isDiscarded) {
+      const refused = Promise.reject(endedError());
+      // Nothing is lost with the output of a failed attempt, so it need not end the process.
+      if (this.#isDiscarded) refused.catch(() => undefined);
+      return refused;
+    }
+    this.#isUsed = true;
     const error = options && findUnknownOption(options, { guard: true }, 'a send in a transaction');
     return this.#track(error ? Promise.reject(error) : send());
   }
 
+  #onFailure(error: unknown): void {
+    this.failures.push(error);
+    this.#state.onFailure(error);
+  }
+
   #track<Result>(operation: Promise<Result>): Promise<Result> {
     const settled: Promise<unknown> = operation.then(
-      () => this.#pending.delete(settled),
-      this.#onFailure,
+      () => this.#state.pending.delete(settled),
+      (error: unknown) => this.#onFailure(error),
     );
-    this.#pending.add(settled);
+    this.#state.pending.add(settled);
     return operation;
   }
 }

@@ -1,9 +1,9 @@
 /** Reader options, with their defaults and validation. */
 
 import { type Session, validateSession } from '../session.ts';
-import { preview } from '../typed/codecs.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
+import { preview } from '../typed/value-errors.ts';
 import {
   formatValue,
   invalidRequest,

@@ -1,8 +1,9 @@
 /** The codec interface of typed topics, and the built-in codecs, which apply Standard Schemas. */
+
 import { isUtf8 } from 'node:buffer';
-import { inspect } from 'node:util';
 import { isPromise } from 'node:util/types';
 import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import { type Issue, preview, schemaError, unexpectedValue } from './value-errors.ts';
 
 /** Converts keys or values to and from bytes. Both methods throw to reject their argument. */
 export interface Codec<Input = unknown, Output = Input> {
@@ -53,19 +54,10 @@ export interface SchemaOptions {
   readonly validateOnSend?: boolean;
 }
 
-interface Issue {
-  readonly message: string;
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[];
-}
-
 interface Validation {
   readonly value?: unknown;
   readonly issues?: readonly Issue[];
 }
-
-const maxIssues = 5;
-const maxIssueLength = 300;
-const maxPreviewLength = 100;
 
 /** The built-in codecs for {@link defineTopic}. */
 export const codecs = {
@@ -78,7 +70,7 @@ export const codecs = {
     return {
       encode(value) {
         const text: string | undefined = JSON.stringify(value);
-        if (text === undefined) throw new Error(`expected a JSON value, not ${preview(value)}`);
+        if (text === undefined) throw unexpectedValue('a JSON value', value);
         // Validate what consumers will see. A Date, for example, reaches them as a string.
         if (onSend !== undefined)
           validateNow(onSend, survivesJson(value) ? value : JSON.parse(text));
@@ -96,7 +88,7 @@ export const codecs = {
     const onSend = schemaForSends(schema, options, 'codecs.string');
     return {
       encode(value) {
-        if (typeof value !== 'string') throw new Error(`expected a string, not ${preview(value)}`);
+        if (typeof value !== 'string') throw unexpectedValue('a string', value);
         if (onSend !== undefined) validateNow(onSend, value);
         return value;
       },
@@ -161,15 +153,6 @@ export function isPending<Value>(value: Value | Promise<Value>): value is Promis
   return typeof (value as Partial<Promise<Value>> | null)?.then === 'function' && isPromise(value);
 }
 
-/** Formats the start of any value for an error message. */
-export function preview(value: unknown): string {
-  return truncate(inspect(value, { depth: 1, breakLength: Infinity }), maxPreviewLength);
-}
-
-function truncate(text: string, maxLength: number): string {
-  return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
-}
-
 function isSchema(format: unknown): format is Schema {
   return typeof (format as Partial<Schema> | undefined)?.['~standard']?.validate === 'function';
 }
@@ -191,8 +174,7 @@ function schemaForSends(
 
 function parseText(bytes: Buffer): string {
   const text = bytes.toString();
-  if (text.includes('\ufffd') && !isUtf8(bytes))
-    throw new Error(`expected UTF-8 text, not ${preview(bytes)}`);
+  if (text.includes('\ufffd') && !isUtf8(bytes)) throw unexpectedValue('UTF-8 text', bytes);
   return text;
 }
 
@@ -200,8 +182,9 @@ function parseJson(bytes: Buffer): unknown {
   const text = parseText(bytes);
   try {
     return JSON.parse(text);
-  } catch (cause) {
-    throw new Error(`expected JSON, not ${preview(text)}`, { cause });
+  } catch {
+    // The parser's error quotes the text.
+    throw unexpectedValue('JSON', text);
   }
 }
 
@@ -255,15 +238,5 @@ function validateNow(schema: Schema, input: unknown): void {
 
 function unwrap({ value, issues }: Validation, input: unknown): unknown {
   if (!issues) return value;
-  const texts = [...issues].slice(0, maxIssues).map((issue) => describeIssue(issue, input));
-  if (issues.length > maxIssues) texts.push(`and ${issues.length - maxIssues} more`);
-  throw Object.assign(new Error(texts.join('; ')), { issues });
-}
-
-function describeIssue({ message, path = [] }: Issue, input: unknown): string {
-  const keys = Array.from(path, (step) => (typeof step === 'object' ? step.key : step));
-  let found = input;
-  for (const key of keys) found = (found as Record<PropertyKey, unknown> | undefined)?.[key];
-  const field = keys.length === 0 ? '' : `${keys.map(String).join('.')} = `;
-  return truncate(`${field}${preview(found)}: ${message}`, maxIssueLength);
+  throw schemaError(issues, input);
 }

@@ -6,8 +6,9 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { invalidRequest } from '../validation.ts';
-import { andThen, isPending, preview } from './codecs.ts';
+import { andThen, isPending } from './codecs.ts';
 import { decodeRecord, type Topic } from './topic.ts';
+import { preview } from './value-errors.ts';
 
 /** Receives a record that does not match its topic definition. A returned promise is awaited. */
 export type InvalidRecordListener = (error: HighwaterError, record: ReadRecord) => unknown;
@@ -85,7 +86,7 @@ export class RecordDecoder<Item> {
     if (this.#onInvalid === undefined)
       throw new HighwaterError(
         error.code,
-        `${error.message} (onInvalid, or deadLetter in run, continues past such records)`,
+        `${error.message} (onInvalid, or deadLetter in run or transform, continues past such records)`,
         error,
       );
     await this.#onInvalid(error, raw);

@@ -16,10 +16,10 @@ import {
   type InputOf,
   isPending,
   type OutputOf,
-  preview,
   toCodec,
   toKeyCodec,
 } from './codecs.ts';
+import { preview, revealValues, unexpectedValue } from './value-errors.ts';
 
 /** The argument of {@link defineTopic}. */
 export interface TopicDefinition<Name extends string, Key extends Format, Value extends Format> {
@@ -32,6 +32,11 @@ export interface TopicDefinition<Name extends string, Key extends Format, Value 
   readonly key?: Key;
   /** A codec, or a schema for values that are stored as JSON. */
   readonly value: Value;
+  /**
+   * Whether `SCHEMA_MISMATCH` errors quote the offending values, which then reach logs and dead letters.
+   * @defaultValue false
+   */
+  readonly showValuesInErrors?: boolean;
 }
 
 /** The record that a producer accepts for a topic name or definition. */
@@ -74,14 +79,20 @@ export function defineTopic<
     name,
     key = codecs.nullable(codecs.string()),
     value,
+    showValuesInErrors = false,
   } = validateOptions(definition, 'defineTopic');
-  rejectUnknownOptions(definition, { name, key, value }, 'defineTopic');
+  rejectUnknownOptions(definition, { name, key, value, showValuesInErrors }, 'defineTopic');
+  if (typeof showValuesInErrors !== 'boolean')
+    throw invalidRequest(
+      `showValuesInErrors ${preview(showValuesInErrors)}: expected true or false`,
+    );
   if (typeof name !== 'string' || !isTopicName(name))
     throw invalidRequest(`defineTopic: name ${preview(name)}: expected ${topicNameExpected}`);
   return new Topic(
     name,
     toKeyCodec(key, 'defineTopic: key') as Codec<InputOf<Key>, OutputOf<Key>>,
     toCodec(value, 'defineTopic: value') as Codec<InputOf<Value>, OutputOf<Value>>,
+    showValuesInErrors,
   );
 }
 
@@ -97,9 +108,12 @@ export class Topic<
   readonly key: Key;
   /** The codec for values. */
   readonly value: Value;
+  /** Whether errors quote the offending values. */
+  readonly showValuesInErrors: boolean;
 
   /** @internal */
-  constructor(name: Name, key: Key, value: Value) {
+  constructor(name: Name, key: Key, value: Value, showValuesInErrors: boolean) {
+    this.showValuesInErrors = showValuesInErrors;
     this.name = name;
     this.key = key;
     this.value = value;
@@ -201,14 +215,20 @@ export function encodeRecord(record: {
   });
 }
 
-function encodePart({ name }: Topic, part: Part, codec: Codec, input: unknown): RecordBytes {
+function encodePart(
+  { name, showValuesInErrors }: Topic,
+  part: Part,
+  codec: Codec,
+  input: unknown,
+): RecordBytes {
   if (input === null && codec.isNullable === true) return null;
   try {
     const encoded: unknown = codec.encode(input);
     if (typeof encoded === 'string' || isUint8Array(encoded)) return encoded;
     if (isPending(encoded)) encoded.catch(() => undefined);
-    throw new Error(`expected the codec to return bytes or a string, not ${preview(encoded)}`);
-  } catch (cause) {
+    throw unexpectedValue('the codec to return bytes or a string', encoded);
+  } catch (caught) {
+    const cause = showValuesInErrors ? revealValues(caught) : caught;
     throw new HighwaterError(
       'SCHEMA_MISMATCH',
       `invalid ${part} for topic "${name}": ${reasonOf(cause)}`,
@@ -219,33 +239,34 @@ function encodePart({ name }: Topic, part: Part, codec: Codec, input: unknown): 
 
 /** Returns a promise only if one of the codecs does. */
 export function decodeRecord(topic: Topic, raw: ReadRecord): TypedRecord | Promise<TypedRecord> {
-  return andThen(decodePart(raw, 'key', topic.key, raw.key), (key) =>
-    andThen(
-      decodePart(raw, 'value', topic.value, raw.value),
-      (value) => new TypedRecord(raw, key, value),
-    ),
+  return andThen(decodePart(topic, raw, 'key'), (key) =>
+    andThen(decodePart(topic, raw, 'value'), (value) => new TypedRecord(raw, key, value)),
   );
 }
 
-function decodePart(raw: ReadRecord, part: Part, codec: Codec, bytes: Buffer | null): unknown {
+function decodePart(topic: Topic, raw: ReadRecord, part: Part): unknown {
+  const codec = topic[part];
+  const bytes = raw[part];
   if (bytes === null && codec.isNullable === true) return null;
   try {
     if (bytes === null)
       throw new Error(`the record has no ${part}; codecs.nullable() accepts that`);
     const decoded = codec.decode(bytes);
     return isPending(decoded)
-      ? decoded.catch((cause: unknown) => throwUndecodable(raw, part, cause))
+      ? decoded.catch((cause: unknown) => throwUndecodable(topic, raw, part, cause))
       : decoded;
   } catch (cause) {
-    return throwUndecodable(raw, part, cause);
+    return throwUndecodable(topic, raw, part, cause);
   }
 }
 
 function throwUndecodable(
+  { showValuesInErrors }: Topic,
   { topic, partition, offset }: ReadRecord,
   part: Part,
-  cause: unknown,
+  caught: unknown,
 ): never {
+  const cause = showValuesInErrors ? revealValues(caught) : caught;
   if ((cause as { readonly retriable?: unknown } | undefined)?.retriable === true) throw cause;
   throw new HighwaterError(
     'SCHEMA_MISMATCH',

@@ -2,11 +2,13 @@
  * One chaos run: start a cluster, inject faults under load, heal, then verify the client history
  * and the segment files.
  */
+
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Acks, type Client, connect } from '../../client/index.ts';
+import { bundleProgram } from '../support/bundle-program.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { replicationFactor, waitUntilHealthy } from './faults/fault.ts';
 import { auditFiles, listAssignments, readAllReplicas } from './final-checks.ts';
@@ -106,6 +108,10 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     if (violations.length > 0 && options.keep !== undefined)
       saveArtifacts(cluster, history, options.keep);
     return { ...injected, report, violations, summaries: workloads.map(({ summary }) => summary) };
+  } catch (caught) {
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
+    if (options.keep !== undefined) saveArtifacts(cluster, history, options.keep);
+    throw caught;
   } finally {
     await cluster.stop();
   }
@@ -123,15 +129,14 @@ function saveArtifacts(
 }
 
 /** Starts nodes that scrub quickly, so that corruption is detected within the run. */
-function startNodes(): Promise<ProcessCluster> {
+async function startNodes(): Promise<ProcessCluster> {
   return ProcessCluster.start({
     nodes,
     hasProxies: true,
     readyMs: 180_000,
-    program: fileURLToPath(new URL('./disk/node.ts', import.meta.url)),
+    program: await bundleProgram(fileURLToPath(new URL('./disk/node.ts', import.meta.url))),
     environment: {
       ...process.env,
-      NODE_OPTIONS: `--import=${import.meta.resolve('tsx')}`,
       UV_THREADPOOL_SIZE: '16',
     },
     settings: {

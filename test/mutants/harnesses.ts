@@ -2,6 +2,7 @@
  * The randomized tests, scenarios and simulators that can kill a mutant. Only their types are
  * imported here: their code is bundled on demand, together with the patched product.
  */
+
 import { deepStrictEqual, ok } from 'node:assert';
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -13,6 +14,7 @@ import type * as Migration from '../broker/coordinator/group/migration-run.ts';
 import type * as Leaderless from '../broker/replication/leader/leaderless-replica.ts';
 import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
+import type * as Transform from '../client/consumer/transform-scenarios.ts';
 import type * as Producer from '../client/producer/core/randomized-producer.ts';
 import type * as RaftStore from '../controller/raft/randomized-store.ts';
 import type * as Degradation from '../controller/state/core/brokers/degradation-rules.ts';
@@ -157,6 +159,12 @@ export const harnesses: readonly Harness[] = [
       (module, seed) => module.runRandomizedProducer(seed, { steps: 150 }),
     ),
   },
+  scenarioHarness<typeof Transform>('transform', 'test/client/consumer/transform-scenarios.ts', [
+    (module) => module.expectOneResultEach(1),
+    (module) => module.expectOutputAheadAborted(),
+    (module) => module.expectLateSendIgnored(),
+    (module) => module.expectOnlyCulpritBlamed(),
+  ]),
   {
     name: 'tail-loss',
     areas: ['election', 'controller'],

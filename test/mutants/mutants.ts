@@ -1,4 +1,5 @@
 /** Lists all mutants, and loads code with one of them applied. The working tree is never changed. */
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -23,6 +24,7 @@ import { replicationMutants } from './patches/replication.ts';
 import { storageMutants } from './patches/storage.ts';
 import { tieringMutants } from './patches/tiering.ts';
 import { transactionMutants } from './patches/transaction.ts';
+import { transformMutants } from './patches/transform.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -46,6 +48,7 @@ export const mutants: readonly Mutant[] = [
   ...storageMutants,
   ...tieringMutants,
   ...transactionMutants,
+  ...transformMutants,
 ];
 
 /** Returns the patched text of each file that the mutant changes, by absolute path. */

@@ -32,6 +32,7 @@ interface CopiersOptions {
 }
 
 const restartExitCode = 75;
+const maxCommitGapMs = 3_000;
 const intervalMs = 20_000;
 /** Shorter than a copier's transaction timeout. */
 const maxDisturbanceMs = 20_000;
@@ -47,6 +48,7 @@ export class KafkaCopiers {
   readonly #failures = new Map<string, number>();
   #disturbance: Disturbance | undefined;
   #disturbanceCount = 0;
+  #committedAtMs = -Infinity;
   #calmSinceMs = performance.now();
   #state: 'disturbing' | 'catching-up' | 'stopped' = 'disturbing';
 
@@ -119,8 +121,12 @@ export class KafkaCopiers {
   }
 
   #onWritten(copier: ChildProcess, values: readonly number[]): void {
+    // Stopping the first transaction after an outage would add to the stall that the outage caused.
+    const isWorking = performance.now() < this.#committedAtMs + maxCommitGapMs;
     const isDue =
-      this.#state === 'disturbing' && performance.now() >= this.#calmSinceMs + intervalMs;
+      isWorking &&
+      this.#state === 'disturbing' &&
+      performance.now() >= this.#calmSinceMs + intervalMs;
     if (!isDue || this.#disturbance !== undefined) return void copier.stdin?.write('\n');
     const fault = this.#disturbanceCount++ % 2 === 0 ? 'evicted' : 'frozen';
     if (fault === 'frozen') copier.kill('SIGSTOP');
@@ -130,6 +136,7 @@ export class KafkaCopiers {
 
   #onCommitted(values: readonly number[]): void {
     this.#options.onCommit();
+    this.#committedAtMs = performance.now();
     const disturbance = this.#disturbance;
     if (disturbance === undefined || !values.some((value) => disturbance.values.has(value))) return;
     this.#zombies[disturbance.fault]++;

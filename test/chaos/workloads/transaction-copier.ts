@@ -25,8 +25,9 @@ for (;;) {
           () => process.send?.('written'),
           () => undefined,
         );
+        if (Math.random() < 0.01) throw new Error('failed after sending');
       },
-      { producer },
+      { producer, concurrency: 4, retry: { retries: Infinity } },
     );
   } catch (caught) {
     if (!isInDoubt(caught)) throw caught;

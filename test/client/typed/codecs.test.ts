@@ -17,10 +17,8 @@ describe('the JSON codec', () => {
       expectTypeOf<OutputOf<typeof schema>>().toEqualTypeOf<{ counts: number[] }>();
       const codec = toCodec(schema, 'value');
       expect(codec.decode(Buffer.from(codec.encode({ counts: [1] })))).toEqual({ counts: [1] });
-      expect(() => codec.encode({ counts: [1, 'x'] })).toThrow(/^counts\.1 = 'x': .*number/);
-      expect(() => codec.decode(Buffer.from('{"counts":["x"]}'))).toThrow(
-        /^counts\.0 = 'x': .*number/,
-      );
+      expect(() => codec.encode({ counts: [1, 'x'] })).toThrow(/^counts\.1: .*number/);
+      expect(() => codec.decode(Buffer.from('{"counts":["x"]}'))).toThrow(/^counts\.0: .*number/);
     },
   );
 
@@ -32,7 +30,7 @@ describe('the JSON codec', () => {
   it('refuses a value that would no longer match after conversion to JSON', () => {
     const dates = [{ at: new Date(0) }];
     expect(() => codecs.json(z.array(z.object({ at: z.date() }))).encode(dates)).toThrow(
-      /0\.at = '1970/,
+      /0\.at: .*string/,
     );
     const coercing = codecs.json(z.array(z.object({ at: z.coerce.date() })));
     expect(coercing.decode(Buffer.from(coercing.encode(dates)))).toEqual(dates);
@@ -43,7 +41,7 @@ describe('the JSON codec', () => {
     expect(() => codecs.json(schema).encode(1)).toThrow(/validateOnSend: false/);
     const codec = codecs.json(schema, { validateOnSend: false });
     expect(await codec.decode(Buffer.from(codec.encode(1)))).toBe(1);
-    await expect(codec.decode(Buffer.from('0'))).rejects.toThrow(/^0: /);
+    await expect(codec.decode(Buffer.from('0'))).rejects.toThrow(/^Invalid/);
   });
 
   it('rejects bytes that are not UTF-8', () => {

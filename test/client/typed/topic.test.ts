@@ -80,7 +80,7 @@ describe('typed topics', () => {
       outcome: 'not-written',
       retriable: false,
     });
-    expect(error.message).toMatch(/^invalid value for topic "orders": count = -1: .*>0/);
+    expect(error.message).toMatch(/^invalid value for topic "orders": count: .*>0/);
     expect(await cluster.run(readAll(hw, { topic: 'orders', to: 'latest' }))).toEqual([]);
   });
 
@@ -129,7 +129,7 @@ describe('an undecodable record', () => {
     const copy = await cluster.run(nextRecord(hw.reader({ topic: 'failed' })));
     expect(copy.text()).toBe('oops');
     expect(String(copy.header('highwater.dead-letter.error'))).toContain(
-      "expected JSON, not 'oops'",
+      'expected JSON, not a text of 4 characters',
     );
     await expect(orders.decode(copy)).rejects.toMatchObject({ code: 'SCHEMA_MISMATCH' });
   });
@@ -139,7 +139,9 @@ describe('an undecodable record', () => {
     const consumer = hw.consumer({ ...billing, autoCommit: true });
     for (const consume of [() => take(2, consumer), () => consumer.run(() => {})]) {
       const error = await cluster.run(rejection(consume()));
-      expect(error.message).toMatch(/offset 1 of orders\/0: expected JSON, not 'oops'.*onInvalid/);
+      expect(error.message).toMatch(
+        /offset 1 of orders\/0: expected JSON, not a text of 4 characters.*onInvalid/,
+      );
     }
   });
 

@@ -9,7 +9,8 @@
  * Ropes are used only after a self-test has shown that the installed grpc-js frames them correctly.
  */
 
-import { createRequire } from 'node:module';
+import * as compressionFilter from '@grpc/grpc-js/build/src/compression-filter.js';
+import * as serverInterceptors from '@grpc/grpc-js/build/src/server-interceptors.js';
 import { totalLength } from '../../../model/buffer-retention.ts';
 import { invariant } from '../../../model/invariant.ts';
 import type { Logger } from '../../../runtime/logger.ts';
@@ -91,13 +92,8 @@ async function runSelfTest(logger: Logger): Promise<void> {
 const sample = () => new Rope([[Buffer.from('ab'), Buffer.from('c')], [Buffer.from('d')]]);
 const expected = Buffer.from('\0\0\0\0\u0003abc\0\0\0\0\u0001d', 'latin1');
 
-/** Lazy, because a CommonJS bundle has no `import.meta.url`. Such a program runs without ropes. */
-const requireInternal = (name: string): unknown => createRequire(import.meta.url)(name);
-
 async function frameAsClient(rope: Rope): Promise<Buffer> {
-  const { CompressionFilterFactory } = requireInternal(
-    '@grpc/grpc-js/build/src/compression-filter.js',
-  ) as {
+  const { CompressionFilterFactory } = compressionFilter as unknown as {
     CompressionFilterFactory: new (
       channel: object,
       options: object,
@@ -112,9 +108,7 @@ async function frameAsClient(rope: Rope): Promise<Buffer> {
 }
 
 function frameAsServer(rope: Rope): Buffer {
-  const { BaseServerInterceptingCall } = requireInternal(
-    '@grpc/grpc-js/build/src/server-interceptors.js',
-  ) as {
+  const { BaseServerInterceptingCall } = serverInterceptors as unknown as {
     BaseServerInterceptingCall: {
       prototype: { serializeMessage(this: object, value: Rope): Buffer };
     };

@@ -88,6 +88,7 @@ export function runTransformer(
       });
       await consumer.transform(
         async (record, transaction) => {
+          if (random.below(40) === 0) throw new Error('failed before sending');
           void transaction.send({
             topic: transactionTopics.copies,
             value: copyOf(String(record.value)),
@@ -97,8 +98,13 @@ export function runTransformer(
           );
           stage.cluster.world.reach('record transformed');
           await stage.maybeStall(random);
+          if (random.below(40) === 0) throw new Error('failed after sending');
         },
-        { producer },
+        {
+          producer,
+          concurrency: 1 + random.below(3),
+          retry: { retries: Infinity, initialDelayMs: 10 },
+        },
       );
     },
   );
