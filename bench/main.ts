@@ -12,6 +12,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   locks: async () => (await import('./locks/bench.ts')).locksBench,
   partitions: async () => (await import('./partitions/bench.ts')).partitionsBench,
   produce: async () => (await import('./produce/bench.ts')).produceBench,
+  bullmq: async () => (await import('./queues/bullmq-bench.ts')).bullmqBench,
   queues: async () => (await import('./queues/bench.ts')).queuesBench,
   replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
   shards: async () => (await import('./shards/bench.ts')).shardsBench,

@@ -1,11 +1,13 @@
 /**
- * `npm run peers`: builds the load driver, and installs Kafka from Maven Central and NATS from the Go
- * module proxy unless they are there. Needs Go, Maven and Java 17. Exits with 1 if a step fails.
+ * `npm run peers`: builds the load driver, and installs Kafka, NATS and BullMQ unless they are there.
+ * Needs Go, Maven and Java 17. Exits with 1 if a step fails.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import {
+  bullmqPath,
+  bullmqVersion,
   driverProgram,
   driverSource,
   kafkaJars,
@@ -40,6 +42,11 @@ function installNats(workPath: string): void {
   renameSync(join(workPath, 'nats-server'), natsServer);
 }
 
+function installBullMq(workPath: string): void {
+  run('npm', ['install', '--prefix', '.', `bullmq@${bullmqVersion}`, 'ioredis@5'], workPath);
+  renameSync(workPath, bullmqPath);
+}
+
 function buildDriver(): void {
   run('go', ['build', '-buildvcs=false', '-o', driverProgram, '.'], driverSource);
 }
@@ -64,6 +71,7 @@ const peers = [
   { name: driverProgram, isInstalled: false, install: buildDriver },
   { name: `Kafka ${kafkaVersion}`, isInstalled: existsSync(kafkaJars), install: installKafka },
   { name: `NATS ${natsVersion}`, isInstalled: existsSync(natsServer), install: installNats },
+  { name: `BullMQ ${bullmqVersion}`, isInstalled: existsSync(bullmqPath), install: installBullMq },
 ];
 mkdirSync(peersPath, { recursive: true });
 for (const { name, isInstalled, install } of peers) {

@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 
 /** 4.4.0's tools were not complete in Maven Central. */
 export const kafkaVersion = '4.3.1';
+export const bullmqVersion = '6.9.0';
 export const natsVersion = 'v2.15.2';
 
 /**
@@ -18,6 +19,7 @@ export const peersPath =
   process.env['BENCH_PEERS'] ?? fileURLToPath(new URL('../results/peers', import.meta.url));
 
 export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
+export const bullmqPath = join(peersPath, `bullmq-${bullmqVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
 export const driverProgram = join(peersPath, 'driver');
 export const driverSource = fileURLToPath(new URL('../driver', import.meta.url));

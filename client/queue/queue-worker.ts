@@ -6,7 +6,7 @@ import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { ClientContext } from '../client-context.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
-import { isRetriable } from '../errors.ts';
+import { isRetriable, rethrowAtCaller } from '../errors.ts';
 import { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import { decodeRecord, Topic, topicNameOf } from '../typed/topic.ts';
@@ -179,7 +179,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   }
 
   #start(): void {
-    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#failure !== undefined) rethrowAtCaller(this.#failure.error);
     if (this.#closing !== undefined) throw new HighwaterError('CLOSED', 'the worker is closed');
     if (this.#membership !== undefined)
       throw invalidRequest(
@@ -300,7 +300,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
 
   async #finish(): Promise<void> {
     await this.close();
-    if (this.#failure !== undefined) throw this.#failure.error;
+    if (this.#failure !== undefined) rethrowAtCaller(this.#failure.error);
   }
 
   async #close(): Promise<void> {

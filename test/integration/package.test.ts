@@ -10,6 +10,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,6 +23,8 @@ const root = fileURLToPath(new URL('../../', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'highwater-package-'));
 /** Has no node_modules above it, so that a bundle must stand alone. */
 const deployed = mkdtempSync(join(tmpdir(), 'highwater-bundle-'));
+/** A project that depends only on the client package. */
+const service = mkdtempSync(join(tmpdir(), 'highwater-service-'));
 let dev: ChildProcess | undefined;
 let brokers: string;
 
@@ -38,16 +41,17 @@ const programs = {
   'service.mjs': `import { codecs, connect, defineTopic } from 'highwater'; ${roundTrip}`,
   'service.cjs': `const { codecs, connect, defineTopic } = require('highwater'); ${roundTrip}`,
 };
+const fakeTimersTest = `test('fake timers are refused', async () => {
+  jest.useFakeTimers();
+  await expect(hw.admin.listTopics()).rejects.toThrow('useRealTimers');
+  jest.useRealTimers();
+});`;
 
 beforeAll(async () => {
-  const packed = await run('npm', ['pack', '--silent', '--pack-destination', folder], root);
-  expect(packed.code, packed.err).toBe(0);
-  writeFileSync(join(folder, 'package.json'), '{ "name": "shop", "private": true }\n');
-  const archive = readdirSync(folder).find((name) => name.endsWith('.tgz')) ?? '';
-  const quietly = ['--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
-  const installed = await run('npm', ['install', ...quietly, `./${archive}`]);
-  expect(installed.code, installed.err).toBe(0);
-  for (const [name, text] of Object.entries(programs)) writeFileSync(join(folder, name), text);
+  const full = await pack(['pack'], folder);
+  const client = await pack(['run', '--silent', 'pack:client', '--'], service);
+  await install(folder, 'highwater', [full, client]);
+  await install(service, 'highwater-client', [client]);
   brokers = await startDev();
 }, 240_000);
 
@@ -58,7 +62,89 @@ afterAll(async () => {
     if (dev.pid !== undefined) process.kill(-dev.pid, 'SIGTERM');
     await ended;
   }
-  for (const path of [folder, deployed]) rmSync(path, { recursive: true, force: true });
+  for (const path of [folder, service, deployed]) rmSync(path, { recursive: true, force: true });
+});
+
+describe.each([
+  ['highwater', folder],
+  ['highwater-client', service],
+])('the client in %s', (name, project) => {
+  it.each(Object.keys(programs))('writes and reads from %s', async (program) => {
+    const result = await run(
+      process.execPath,
+      [program, brokers, `${name}-${program}`, 'lz4'],
+      project,
+    );
+    expect(result).toEqual({ code: 0, out: '500\n', err: '' });
+  });
+
+  it('gives import and require the same classes', async () => {
+    const program = `import('highwater').then((hw) => console.log(hw.HighwaterError === require('highwater').HighwaterError))`;
+    expect((await run(process.execPath, ['-e', importing(name, program)], project)).out).toBe(
+      'true\n',
+    );
+  });
+
+  it.each([
+    ['service.mjs', 'on its own', 'gzip', deployed],
+    ['service.cjs', 'beside the native packages', 'snappy', project],
+  ])('runs an esbuild bundle of %s %s', async (program, _, compression, target) => {
+    const bundle = join(target, 'bundle.cjs');
+    const args = [
+      program,
+      '--bundle',
+      '--platform=node',
+      `--outfile=${bundle}`,
+      '--log-level=warning',
+    ];
+    expect(await run(join(root, 'node_modules/.bin/esbuild'), args, project)).toMatchObject({
+      code: 0,
+      err: '',
+    });
+    const result = await run(
+      process.execPath,
+      [bundle, brokers, `${name}-${compression}`, compression],
+      target,
+    );
+    expect(result).toEqual({ code: 0, out: '500\n', err: '' });
+  });
+
+  it('runs the client and a test cluster under Jest with no configuration', async () => {
+    const example = readFileSync(join(root, 'docs/examples/failover.jest.test.cjs'), 'utf8');
+    writeFileSync(join(folder, 'shop.test.js'), importing(name, example) + fakeTimersTest);
+    const { code, err } = await run(join(root, 'node_modules/.bin/jest'), ['shop.test.js']);
+    expect(err).toContain('2 passed');
+    expect(err).not.toContain('did not exit');
+    expect(code, err).toBe(0);
+  });
+});
+
+describe('the client package', () => {
+  it('installs under 20 MB, without the broker or an install script', () => {
+    expect(readFileSync(join(service, 'package-lock.json'), 'utf8')).not.toMatch(
+      /hasInstallScript|node_modules\/(lmdb|pino)/,
+    );
+    const installed = join(service, 'node_modules');
+    const files = readdirSync(installed, { recursive: true, encoding: 'utf8' });
+    expect(files.reduce((sum, path) => sum + statSync(join(installed, path)).size, 0)).toBeLessThan(
+      20e6,
+    );
+  });
+
+  it('has types for ES modules and CommonJS', async () => {
+    const program = `import { connect } from 'highwater-client';
+    void connect({ brokers: [], connectTimeoutMs: '5s' }).then((hw) =>
+      // @ts-expect-error
+      hw.producer().send({ topic: 'jobs', delay: 5 }));`;
+    const files = ['typed.mts', 'typed.cts'];
+    for (const file of files) writeFileSync(join(service, file), program);
+    const options = '--noEmit --strict --module node16 --types node --typeRoots'.split(' ');
+    const args = [...files, ...options, join(root, 'node_modules/@types')];
+    expect(await run(join(root, 'node_modules/.bin/tsc'), args, service)).toMatchObject({
+      code: 0,
+      out: '',
+    });
+  });
 });
 
 describe('the installed package', () => {
@@ -140,44 +226,6 @@ describe('the installed package', () => {
     },
   );
 
-  it.each(Object.keys(programs))('writes and reads from %s', async (program) => {
-    const result = await run(process.execPath, [program, brokers, program, 'lz4']);
-    expect(result).toEqual({ code: 0, out: '500\n', err: '' });
-  });
-
-  it('gives import and require the same classes', async () => {
-    const program = `import('highwater').then((hw) => console.log(hw.HighwaterError === require('highwater').HighwaterError))`;
-    expect((await run(process.execPath, ['-e', program])).out).toBe('true\n');
-  });
-
-  it.each([
-    ['service.mjs', 'on its own', 'gzip', deployed],
-    ['service.cjs', 'beside the native packages', 'snappy', folder],
-  ])('runs an esbuild bundle of %s %s', async (program, _, compression, target) => {
-    const bundle = join(target, 'bundle.cjs');
-    const args = [
-      program,
-      '--bundle',
-      '--platform=node',
-      `--outfile=${bundle}`,
-      '--log-level=warning',
-    ];
-    expect(await run(join(root, 'node_modules/.bin/esbuild'), args)).toMatchObject({
-      code: 0,
-      err: '',
-    });
-    const result = await run(process.execPath, [bundle, brokers, compression, compression], target);
-    expect(result).toEqual({ code: 0, out: '500\n', err: '' });
-  });
-
-  it('runs the client and a test cluster under Jest with no configuration', async () => {
-    cpSync(join(root, 'docs/examples/failover.jest.test.cjs'), join(folder, 'shop.test.js'));
-    const { code, err } = await run(join(root, 'node_modules/.bin/jest'), ['shop.test.js']);
-    expect(err).toContain('1 passed');
-    expect(err).not.toContain('did not exit');
-    expect(code, err).toBe(0);
-  });
-
   it('loads the client without the server code or its dependencies', async () => {
     const installed = join(folder, 'node_modules');
     for (const name of ['lmdb', 'pino', 'highwater/dist/broker', 'highwater/dist/controller'])
@@ -189,6 +237,31 @@ describe('the installed package', () => {
     expect(out.trim()).toBe('CONNECTION_LOST');
   });
 });
+
+/** Returns the path of the tarball. */
+async function pack(command: readonly string[], destination: string): Promise<string> {
+  const packed = await run(
+    'npm',
+    [...command, '--silent', '--pack-destination', destination],
+    root,
+  );
+  expect(packed.code, packed.out + packed.err).toBe(0);
+  return join(destination, readdirSync(destination).find((name) => name.endsWith('.tgz')) ?? '');
+}
+
+/** Creates a project whose programs import the client from `name`. */
+async function install(project: string, name: string, archives: readonly string[]): Promise<void> {
+  writeFileSync(join(project, 'package.json'), '{ "name": "shop", "private": true }\n');
+  const quietly = ['--prefer-offline', '--no-audit', '--no-fund', '--ignore-scripts'];
+  const installed = await run('npm', ['install', ...quietly, ...archives], project);
+  expect(installed.code, installed.err).toBe(0);
+  for (const [file, text] of Object.entries(programs))
+    writeFileSync(join(project, file), importing(name, text));
+}
+
+function importing(name: string, program: string): string {
+  return program.replaceAll("'highwater'", `'${name}'`);
+}
 
 /** Starts a development cluster and resolves to its brokers. */
 function startDev(): Promise<string> {

@@ -3,9 +3,11 @@
  * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
  * The library entry points stay as `tsc` emitted them, with a CommonJS copy for Jest.
  */
+
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
+import { commonJsOptions } from './commonjs.ts';
 
 const chunkDirectory = 'command';
 
@@ -43,16 +45,8 @@ await build({
     resolveDir: packagePath('.'),
   },
   outfile: packagePath('dist/commonjs/library.cjs'),
-  bundle: true,
   packages: 'external',
-  platform: 'node',
-  format: 'cjs',
-  target: 'node20',
-  supported: { 'dynamic-import': false },
-  define: { 'import.meta.url': 'libraryUrl' },
-  banner: {
-    js: `'use strict';\nconst libraryUrl = require('node:url').pathToFileURL(__filename).href;`,
-  },
+  ...commonJsOptions,
 });
 for (const name of Object.keys(libraries))
   writeFileSync(

@@ -98,10 +98,14 @@ export async function expectLateSendIgnored(): Promise<void> {
 /** The broker refuses the whole batch that holds one output with an old timestamp. */
 export async function expectOnlyCulpritBlamed(): Promise<void> {
   const t = await startTransform(8);
-  await t.run(t.client.admin.alterTopic('out', { 'message.timestamp.before.max.ms': '1h' }));
+  await t.run(t.client.admin.alterTopic('out', { 'message.timestamp.before.max.ms': '30s' }));
   await t.finish(
     ({ offset, value }, tx) =>
-      void tx.send({ topic: 'out', value, ...(offset === 5n && { timestamp: 1 }) }),
+      void tx.send({
+        topic: 'out',
+        value,
+        ...(offset === 5n && { timestamp: t.time.clock.wall() - 60_000 }),
+      }),
     { deadLetter },
   );
   deepStrictEqual([await t.values('out'), await t.values('dead')], [[0, 1, 2, 3, 4, 6, 7], [5]]);
