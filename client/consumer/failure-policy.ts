@@ -8,7 +8,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { ClientContext } from '../client-context.ts';
 import { stallMs } from '../client-log.ts';
-import { describeError, isRetriable } from '../errors.ts';
+import { describeError, describeStack, isRetriable } from '../errors.ts';
 import { awaitTopic } from '../metadata/topic-lookup.ts';
 import type { ProducerRecord } from '../producer/producer-record.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
@@ -129,7 +129,7 @@ export class FailurePolicy {
   }
 }
 
-/** Longer messages and stack traces are truncated. */
+/** Longer messages are truncated. */
 const maxErrorLength = 4_096;
 /** The message length in the brief variant, which omits the stack trace. */
 const maxBriefErrorLength = 100;
@@ -154,11 +154,10 @@ function buildDeadLetters(
     offset: String(record.offset),
     timestamp: String(record.timestamp),
   };
-  const stack = error instanceof Error ? (error.stack ?? '') : '';
   const full = {
     ...origin,
     error: text.slice(0, maxErrorLength),
-    stack: stack.slice(0, maxErrorLength),
+    stack: describeStack(error),
   };
   const brief = { ...origin, error: text.slice(0, maxBriefErrorLength) };
   const kept = record.headers.filter((header) => !isDeadLetterHeader(header));

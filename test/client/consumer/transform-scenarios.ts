@@ -1,6 +1,8 @@
 /** Scenarios in which the handler of a transform fails, shared by tests and mutants. */
+
 import { deepStrictEqual, ok } from 'node:assert';
 import type { TransformHandler, TransformOptions } from '../../../client/consumer/transform.ts';
+import { topicNamed } from '../../../proto/metadata/image.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
@@ -10,7 +12,7 @@ export const numbers = (count: number): number[] => Array.from({ length: count }
 
 /** Starts a node whose topic `in` holds the numbers below `count`, each at that offset, under ten keys. */
 export async function startTransform(count: number) {
-  const { world, client } = await startCluster(['broker,controller'], 1_000);
+  const { world, cluster, client } = await startCluster(['broker,controller'], 1_000);
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
   for (const name of ['in', 'out', 'dead'])
@@ -31,6 +33,7 @@ export async function startTransform(count: number) {
   };
   return {
     time,
+    cluster,
     client,
     consumer,
     run,
@@ -95,17 +98,20 @@ export async function expectLateSendIgnored(): Promise<void> {
   deepStrictEqual(await t.values('out'), [0]);
 }
 
-/** The broker refuses the whole batch that holds one output with an old timestamp. */
+/**
+ * The broker refuses a whole batch for one old timestamp. The producer would have sent that record
+ * alone, but it has not yet heard of the topic's new limit.
+ */
 export async function expectOnlyCulpritBlamed(): Promise<void> {
   const t = await startTransform(8);
-  await t.run(t.client.admin.alterTopic('out', { 'message.timestamp.before.max.ms': '30s' }));
+  const limit = 'message.timestamp.before.max.ms';
+  const isLimited = () => topicNamed(t.cluster.image, 'out')?.config.has(limit) === true;
   await t.finish(
-    ({ offset, value }, tx) =>
-      void tx.send({
-        topic: 'out',
-        value,
-        ...(offset === 5n && { timestamp: t.time.clock.wall() - 60_000 }),
-      }),
+    async ({ offset, value }, tx) => {
+      if (!isLimited()) void t.client.admin.alterTopic('out', { [limit]: '1h' });
+      while (!isLimited()) await t.pause(0.1);
+      void tx.send({ topic: 'out', value, ...(offset === 5n && { timestamp: 1 }) });
+    },
     { deadLetter },
   );
   deepStrictEqual([await t.values('out'), await t.values('dead')], [[0, 1, 2, 3, 4, 6, 7], [5]]);
