@@ -57,6 +57,7 @@ export type {
   VoterInfo,
 } from './admin/cluster-admin.ts';
 export type { ClusterEvent, EventsOptions } from './admin/cluster-events.ts';
+export type { CoordinatorRepair, RepairCoordinatorOptions } from './admin/coordinator-repair.ts';
 export type { BrokerBalance, PlannedMove, SpreadPlan } from './admin/core/spread-plan.ts';
 export type {
   GroupAdmin,

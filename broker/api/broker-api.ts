@@ -59,7 +59,7 @@ export interface BrokerApi {
 
 export interface BrokerApiOptions
   extends AdmissionOptions,
-    Pick<AdminApiOptions, 'storage' | 'settings' | 'remoteStorage'> {
+    Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'remoteStorage'> {
   readonly nodeId: NodeId;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;

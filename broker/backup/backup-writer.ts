@@ -3,6 +3,10 @@
  * metadata, each coordinator its groups' offsets, and each leader its compacted partitions.
  */
 
+import {
+  type OffsetCopy,
+  type OffsetsCopy,
+} from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
@@ -12,8 +16,10 @@ import { isRestoring } from '../../proto/model/restore.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
+import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import { type GroupShard } from '../coordinator/group/group-shard.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import type { ClusterBackup } from './cluster-backup.ts';
 import { planTopics, portableRecords } from './core/metadata-copy.ts';
@@ -143,15 +149,7 @@ export class BackupWriter {
       const { partition, highWatermark } = replica;
       if (this.#copiedEnds.get(leadership) === highWatermark) continue;
       yield async () => {
-        const byGroup = await groups.shardAt(partition).readAll(({ group, offsets }) =>
-          Array.from(offsets, ([key, { offset, metadata }]) => ({
-            group,
-            ...parsePartitionKey(key),
-            offset,
-            metadata,
-          })),
-        );
-        const copy = { copiedAtMs: Math.floor(clock.wall()), offsets: byGroup.flat() };
+        const copy = await copyOffsets(groups.shardAt(partition), clock);
         await backup.offsets(partition).update(leadership.epoch, () => copy);
         this.#copiedEnds.set(leadership, highWatermark);
       };
@@ -180,4 +178,19 @@ export class BackupWriter {
         : [];
     });
   }
+}
+
+/** Takes references to a shard's offsets at one instant, and converts them in slices. */
+async function copyOffsets(shard: GroupShard, clock: Clock): Promise<Omit<OffsetsCopy, 'fence'>> {
+  const groups = await shard.readAll(({ group, offsets }) => ({ group, entries: [...offsets] }));
+  const copiedAtMs = Math.floor(clock.wall());
+  const slice = new TimeSlice(clock, { maxItems: 5_000 });
+  const offsets: OffsetCopy[] = [];
+  for (const { entries, ...shared } of groups)
+    for (const [key, { offset, metadata }] of entries) {
+      offsets.push({ ...shared, ...parsePartitionKey(key), offset, metadata });
+      slice.spend(1);
+      if (slice.isExhausted) await slice.yield();
+    }
+  return { copiedAtMs, offsets };
 }

@@ -2,12 +2,12 @@
  * Refuses a bucket that another version wrote. The format is read from the objects themselves, because
  * losing a separate version object would make a good backup unusable.
  */
-import { MetadataCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { unsupportedFormat } from '../storage/unsupported-format.ts';
 import { bucketFormat, decodeManifest } from '../tiering/bucket-format.ts';
 import { listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
-import { ClusterBackup, decodeCopy } from './cluster-backup.ts';
+import { ClusterBackup } from './cluster-backup.ts';
+import { splitPages } from './copy-format.ts';
 
 /**
  * Throws UNSUPPORTED_VERSION if the bucket is in another format. Corruption is left to its readers. So
@@ -39,7 +39,7 @@ async function readFormat(store: ObjectStore, key: string): Promise<number | und
   // If the checksum matches with our own digit, the stored digit is merely corrupt.
   const repaired = Buffer.from((await store.get(key))?.bytes ?? []);
   repaired[3] = String(bucketFormat).charCodeAt(0);
-  const decoded = decodeManifest(repaired) ?? decodeCopy(MetadataCopy, repaired);
+  const decoded = decodeManifest(repaired) ?? splitPages(repaired);
   return decoded === undefined ? Number(digit) : bucketFormat;
 }
 

@@ -1,6 +1,7 @@
 /** The objects under `backups/<cluster ID>/`: their keys, their checksums and their fencing. */
 
 import { asBuffer } from '../../proto/codegen/runtime.ts';
+import { type StoredCodec } from '../../proto/codegen/stored.ts';
 import {
   LogCopy,
   type LogPart,
@@ -12,15 +13,7 @@ import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/mod
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { baseOffsetOf, endOffsetOf } from '../replication/batch-offsets.ts';
-import { bucketFormat } from '../tiering/bucket-format.ts';
-
-interface Codec<Copy> {
-  encode(copy: Copy): readonly Uint8Array[];
-  decode(bytes: Buffer): Copy;
-}
-
-const magic = `HWB${bucketFormat}`;
-const headerBytes = magic.length + 4;
+import { decodeCopy, encodeCopy, type Pause } from './copy-format.ts';
 
 /** One cluster's backup. */
 export class ClusterBackup {
@@ -28,12 +21,15 @@ export class ClusterBackup {
   readonly clusterId: string;
   readonly metadata: StoredCopy<MetadataCopy>;
   readonly #folder: string;
+  readonly #pause: Pause;
 
-  constructor(store: ObjectStore, clusterId: string) {
+  /** A broker passes `pause`, so that a large copy does not block its event loop. */
+  constructor(store: ObjectStore, clusterId: string, pause: Pause = () => Promise.resolve()) {
+    this.#pause = pause;
     this.store = store;
     this.clusterId = clusterId;
     this.#folder = `backups/${clusterId}/`;
-    this.metadata = new StoredCopy(store, `${this.#folder}metadata`, MetadataCopy);
+    this.metadata = new StoredCopy(store, `${this.#folder}metadata`, MetadataCopy, pause);
   }
 
   /** A bucket has several backups after a restore, or if clusters share it. */
@@ -51,16 +47,16 @@ export class ClusterBackup {
   }
 
   offsets(shard: PartitionNumber): StoredCopy<OffsetsCopy> {
-    return new StoredCopy(this.store, `${this.#folder}offsets/${shard}`, OffsetsCopy);
+    return new StoredCopy(this.store, `${this.#folder}offsets/${shard}`, OffsetsCopy, this.#pause);
   }
 
   async *allOffsets(): AsyncIterable<StoredCopy<OffsetsCopy>> {
     for await (const { key } of this.store.list(`${this.#folder}offsets/`))
-      yield new StoredCopy(this.store, key, OffsetsCopy);
+      yield new StoredCopy(this.store, key, OffsetsCopy, this.#pause);
   }
 
   log({ topicId, partition }: TopicIdPartition): StoredLog {
-    return new StoredLog(this.store, `${this.#folder}logs/${topicId}/${partition}/`);
+    return new StoredLog(this.store, `${this.#folder}logs/${topicId}/${partition}/`, this.#pause);
   }
 
   async removeLogs(topicId: TopicId): Promise<void> {
@@ -75,9 +71,11 @@ export class ClusterBackup {
 export class StoredCopy<Copy extends { readonly fence: number }> {
   readonly key: string;
   readonly #store: ObjectStore;
-  readonly #codec: Codec<Copy>;
+  readonly #codec: StoredCodec<Copy>;
+  readonly #pause: Pause;
 
-  constructor(store: ObjectStore, key: string, codec: Codec<Copy>) {
+  constructor(store: ObjectStore, key: string, codec: StoredCodec<Copy>, pause: Pause) {
+    this.#pause = pause;
     this.#store = store;
     this.key = key;
     this.#codec = codec;
@@ -87,7 +85,7 @@ export class StoredCopy<Copy extends { readonly fence: number }> {
   async read(): Promise<Copy | undefined> {
     const stored = await this.#store.get(this.key);
     if (stored === undefined) return undefined;
-    const copy = decodeCopy(this.#codec, asBuffer(stored.bytes));
+    const copy = await decodeCopy(this.#codec, asBuffer(stored.bytes), this.#pause);
     if (copy === undefined)
       throw damaged(this.#store, this.key, 'corrupt, or from a newer version');
     return copy;
@@ -99,12 +97,12 @@ export class StoredCopy<Copy extends { readonly fence: number }> {
     next: (previous: Copy | undefined) => Omit<Copy, 'fence'> | Promise<Omit<Copy, 'fence'>>,
   ): Promise<Copy> {
     const stored = await this.#store.get(this.key);
-    const previous = stored && decodeCopy(this.#codec, asBuffer(stored.bytes));
+    const previous = stored && (await decodeCopy(this.#codec, asBuffer(stored.bytes), this.#pause));
     if ((previous?.fence ?? 0) <= fence) {
       const copy = { ...(await next(previous)), fence } as Copy;
+      const parts = await encodeCopy(this.#codec, copy, this.#pause);
       const condition = { ifVersion: stored?.version ?? null };
-      if ((await this.#store.put(this.key, encodeCopy(this.#codec, copy), condition)) !== undefined)
-        return copy;
+      if ((await this.#store.put(this.key, parts, condition)) !== undefined) return copy;
     }
     throw new HighwaterError(
       'NOT_LEADER',
@@ -119,10 +117,10 @@ export class StoredLog {
   readonly folder: string;
   readonly #store: ObjectStore;
 
-  constructor(store: ObjectStore, folder: string) {
+  constructor(store: ObjectStore, folder: string, pause: Pause) {
     this.#store = store;
     this.folder = folder;
-    this.index = new StoredCopy(store, `${folder}index`, LogCopy);
+    this.index = new StoredCopy(store, `${folder}index`, LogCopy, pause);
   }
 
   async writePart({ fence, sequence }: LogCopy, batches: Buffer): Promise<LogPart> {
@@ -155,26 +153,6 @@ export class StoredLog {
         await this.#store.remove(key);
     }
   }
-}
-
-export function encodeCopy<Copy>(codec: Codec<Copy>, copy: Copy): Buffer[] {
-  const body = Buffer.concat(codec.encode(copy));
-  const header = Buffer.alloc(headerBytes, magic);
-  header.writeUInt32BE(checksum(body), magic.length);
-  return [header, body];
-}
-
-/** Returns undefined unless the format and the checksum match. */
-export function decodeCopy<Copy>(codec: Codec<Copy>, bytes: Buffer): Copy | undefined {
-  if (bytes.length < headerBytes || bytes.toString('latin1', 0, magic.length) !== magic)
-    return undefined;
-  const body = bytes.subarray(headerBytes);
-  return bytes.readUInt32BE(magic.length) === checksum(body) ? codec.decode(body) : undefined;
-}
-
-/** A copy's CRC-32C. It covers the magic, so that a corrupt digit differs from another format. */
-function checksum(body: Buffer): number {
-  return crc32c(body, crc32c(Buffer.from(magic)));
 }
 
 function damaged({ url }: ObjectStore, key: string, state: string): HighwaterError {

@@ -80,6 +80,8 @@ export interface TopicPlan extends NewTopic {
 }
 
 const concurrency = 4;
+/** This many fit in one request even with the longest metadata. */
+const offsetsPerCommit = 500;
 
 export class Restore {
   readonly #source: RestoreSource;
@@ -239,7 +241,13 @@ export class Restore {
       ({ group }) => group,
     );
     return forEachConcurrent(byGroup, concurrency, async ([group, entries]) => {
-      if (!(await this.#target.commitOffsets(group, entries)))
+      let isAccepted = true;
+      for (let at = 0; isAccepted && at < entries.length; at += offsetsPerCommit)
+        isAccepted = await this.#target.commitOffsets(
+          group,
+          entries.slice(at, at + offsetsPerCommit),
+        );
+      if (!isAccepted)
         this.#options.onMissing(
           `the offsets of group "${group}" in "${name}", because the group has members; stop them and run "highwater group reset"`,
         );

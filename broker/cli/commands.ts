@@ -267,6 +267,13 @@ export const commands: readonly LazyCommand[] = [
       (await import('../../client/cli/commands/cluster-log-level.ts')).clusterLogLevelCommand,
   },
   {
+    name: 'cluster repair-coordinator',
+    summary: 'List or discard the records that keep a coordinator from loading.',
+    load: async () =>
+      (await import('../../client/cli/commands/cluster-repair-coordinator.ts'))
+        .clusterRepairCoordinatorCommand,
+  },
+  {
     name: 'cluster drain',
     summary: 'Transfer partition leadership away from a broker before stopping it.',
     load: async () =>

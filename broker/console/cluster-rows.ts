@@ -233,6 +233,7 @@ function toNodeStats(report: ReadTelemetryResponse): NodeStats {
   const { ready, residentBytes, loopDelayUs, traffic } = report;
   return {
     isReady: ready,
+    coordinatorProblems: report.coordinatorProblems,
     residentBytes,
     loopDelayUs,
     producedBytes: traffic?.producedBytes ?? 0,

@@ -13,6 +13,7 @@ import type {
 import { PeerClient, type PeerClientOptions, serveMethod } from '../../proto/link/calls.ts';
 import { telemetryMethods } from '../../proto/link/methods.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
+import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import type { NodeId, TopicId } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
@@ -111,6 +112,10 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
     loopDelayUs: Math.round(readLoopDelayMs() * 1_000),
     traffic: { producedBytes, producedRecords, fetchedBytes, produceMs: [...produceMs.counts] },
     topics: offsetsByTopic(node),
+    coordinatorProblems: node
+      .coordinators()
+      .flatMap((coordinator) => coordinator.failures())
+      .map((failure) => describeCoordinatorFailure(node.nodeId, failure)),
     diskFreeBytes: node.maintenance()?.space.freeBytes,
   };
 }

@@ -8,6 +8,7 @@ import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { SettingDescription } from '../../proto/model/setting.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type BrokerApi, createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
 import { TrafficStats } from '../api/traffic.ts';
@@ -31,6 +32,7 @@ import {
   type LockCoordinator,
 } from '../coordinator/lock/lock-coordinator.ts';
 import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
+import { type AnyCoordinator } from '../coordinator/runtime/coordinator-runtime.ts';
 import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
 import {
   TransactionCoordinator,
@@ -173,6 +175,12 @@ export class BrokerRole {
     return this.#replicaManager?.replicas() ?? [];
   }
 
+  /** Empty until the broker serves requests. */
+  coordinators(): AnyCoordinator[] {
+    const all = [this.#groups, this.#transactions?.runtime, this.#queues, this.#locks];
+    return all.filter((coordinator) => coordinator !== undefined);
+  }
+
   /** The locks that this broker coordinates. */
   *locks(): Iterable<LockState> {
     for (const shard of this.#locks?.readyShards() ?? []) yield* shard.peekAll();
@@ -237,6 +245,7 @@ export class BrokerRole {
       calls,
       traffic: this.traffic,
       ...coordinators,
+      coordinators: this.coordinators(),
       random: runtime.random,
       inspectionWorker: runtime.inspectionWorker,
       autoCreateTopics: this.#options.autoCreateTopics,
@@ -325,7 +334,7 @@ export class BrokerRole {
       clock,
       logger,
       groups,
-      backup: new ClusterBackup(objectStore, clusterId),
+      backup: new ClusterBackup(objectStore, clusterId, () => yieldToEventLoop(clock)),
       intervalMs: backupIntervalMs,
       image: () => this.metadata.image,
       replicas: () => this.replicas(),

@@ -56,6 +56,11 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
     "How long this broker's copies to remote storage are overdue, by kind: metadata, offsets or compacted.",
     () => node.backupLags().map(([kind, lagMs]) => [{ kind }, lagMs / 1_000]),
   );
+  registry.gauge(
+    'highwater_coordinators_failed',
+    'Partitions of an internal topic that this broker leads but cannot load, by topic. Their groups, transactions, queues or locks are unavailable.',
+    () => node.coordinators().map((each) => [{ topic: each.topicName }, each.failures().length]),
+  );
   addTopicMetrics(registry, node);
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);

@@ -8,6 +8,7 @@ import { TrafficStats } from '../api/traffic.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LockState } from '../coordinator/lock/core/lock-table.ts';
+import { type AnyCoordinator } from '../coordinator/runtime/coordinator-runtime.ts';
 import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';
 import type { ShareLeader } from '../queue/share-leader.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
@@ -40,6 +41,7 @@ interface ObservedBroker {
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
+  coordinators(): readonly AnyCoordinator[];
   locks(): Iterable<LockState>;
   readonly metadata: {
     readonly activeController: NodeId | undefined;
@@ -94,6 +96,7 @@ export interface NodeView {
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
+  coordinators(): readonly AnyCoordinator[];
   /** Undefined until the node hosts replicas. */
   maintenance():
     | Pick<LogMaintenance, 'counts' | 'compaction' | 'flushLatency' | 'space'>
@@ -143,6 +146,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     },
     replicas: () => broker?.replicaManager?.replicas() ?? [],
     replica: (topicId, partition) => broker?.replicaManager?.find(topicId, partition),
+    coordinators: () => broker?.coordinators() ?? [],
     locks: () => broker?.locks() ?? [],
     groups: () => broker?.groups() ?? [],
     transactions: () => broker?.transactions(),

@@ -1,10 +1,16 @@
 import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
   QueueRecordKey,
+  ShareBlockValue,
   ShareHeadValue,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
 import type { StateMachine, StoredRecord } from '../coordinator/runtime/state-machine.ts';
-import { type QueueRecord, replayQueueRecord, type ShareStore } from './core/share-store.ts';
+import {
+  type QueueRecord,
+  replayQueueRecord,
+  rewindShare,
+  type ShareStore,
+} from './core/share-store.ts';
 
 /** The state and record format of `__queues`. */
 export const queueMachine: StateMachine<ShareStore, QueueRecord> = {
@@ -12,6 +18,9 @@ export const queueMachine: StateMachine<ShareStore, QueueRecord> = {
   replay: replayQueueRecord,
   encode,
   decode,
+  describe: (removal) =>
+    'share' in removal ? `the progress of queue partition ${removal.share}` : removal.kind,
+  compensate: (store, removal) => ('share' in removal ? rewindShare(store, removal.share) : []),
   // Blocks precede the head whose position depends on them.
   isIndependent: () => true,
   noOp: { kind: 'no-op' },
@@ -28,6 +37,8 @@ function encode(record: QueueRecord): StoredRecord {
 function decode(key: Buffer | null, value: Buffer | null): QueueRecord | undefined {
   if (key === null) return undefined;
   const { kind, share, block } = QueueRecordKey.decode(key);
+  // A block stays encoded here. A malformed one must fail the load, where it can be seen and repaired.
+  if (kind === 'block' && value !== null) ShareBlockValue.decode(value);
   if (kind === 'block') return { kind, share, block, value: value ?? Buffer.alloc(0) };
   if (kind === 'head')
     return { kind, share, head: value === null ? undefined : ShareHeadValue.decode(value) };

@@ -3,6 +3,7 @@
  * file and renaming it, so a crash leaves either the old or the new version (rule B5.6).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { type FileSystem, writeAll } from '../../proto/runtime/file-system.ts';
 
@@ -20,6 +21,7 @@ export async function writeCheckedFile(
   const path = `${location.directory}/${location.name}`;
   const tempPath = `${path}.tmp`;
   const bytes = Buffer.from(formatCheckedFile(content));
+  invariant(bytes.length <= maxFileBytes, `${path} must be small enough to be read back`);
   const file = await fs.open(tempPath, 'create');
   try {
     await file.truncate(0);

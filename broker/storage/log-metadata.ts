@@ -4,6 +4,7 @@
  */
 
 import type { FlushMode } from '../../proto/model/acks.ts';
+import { invariant } from '../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
@@ -150,6 +151,7 @@ export function encodeLogMetadata(metadata: LogMetadata): Buffer {
     at = bytes.writeUInt32BE(entry.epoch, at);
     at = bytes.writeBigInt64BE(BigInt(entry.startOffset), at);
   }
+  invariant(hasValidFields(bytes, at), 'log metadata must be readable before it is stored');
   bytes.writeUInt32BE(crc32c(bytes.subarray(0, at)), at);
   return bytes;
 }

@@ -27,6 +27,7 @@ import { extentBytes, type UploadedObject } from './core/manifest.ts';
 
 /** Large enough to hide the cost of a request, and small enough to cache for many readers. */
 const maxBlockBytes = 2 * 1024 * 1024;
+const targetIndexAborts = 20_000;
 /** Every object repeats the snapshot, so it keeps only the producers that may still retry. */
 const snapshotSettings = { expiryMs: 86_400_000, maxProducers: 1_000 };
 
@@ -46,7 +47,6 @@ export class ObjectBuilder {
   /** By marker offset. */
   readonly #aborts = new Map<number, AbortedTransaction>();
   #epochs: EpochHistory = [];
-  #nextProducerId = 0;
   #bytes = 0;
 
   constructor(manifest: Manifest, producers: ProducerSnapshot | undefined, nowMs: number) {
@@ -57,6 +57,11 @@ export class ObjectBuilder {
 
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** Whether the object must end here, because its index is decoded as one message. */
+  get isIndexFull(): boolean {
+    return this.#aborts.size >= targetIndexAborts;
   }
 
   get endOffset(): Offset {
@@ -73,7 +78,6 @@ export class ObjectBuilder {
       if (header.leaderEpoch !== latestEpoch(this.#epochs))
         this.#epochs = beginEpoch(this.#epochs, leaderEpoch(header.leaderEpoch), endOffset);
       this.#producers.applyStored(batches, header, this.#nowMs);
-      this.#nextProducerId = Math.max(this.#nextProducerId, header.producerId + 1);
       maxTimestamp = Math.max(maxTimestamp, header.maxTimestamp);
       endOffset = offset(header.lastOffset + 1);
     }
@@ -90,7 +94,11 @@ export class ObjectBuilder {
     for (const aborted of aborts) this.#aborts.set(aborted.markerOffset, aborted);
   }
 
-  finish(): BuiltObject {
+  /**
+   * `nextProducerId` comes from the cluster's metadata. The batches' own IDs are chosen by clients, and
+   * an invented one must not decide which IDs are left for a restored cluster.
+   */
+  finish(nextProducerId: number): BuiltObject {
     invariant(this.#bytes > 0, 'an object must hold at least one batch');
     const aborts = [...this.#aborts.values()].sort((a, b) => a.markerOffset - b.markerOffset);
     const index = encodeStored(ObjectIndex, { blocks: this.#blocks, aborts });
@@ -114,7 +122,7 @@ export class ObjectBuilder {
       parts: [...this.#parts, index, snapshot],
       producers,
       epochs: this.#epochs,
-      nextProducerId: this.#nextProducerId,
+      nextProducerId,
     };
   }
 }
@@ -224,6 +232,7 @@ const magic = Buffer.from(`HWM${bucketFormat}`);
 
 /** The magic bytes, the protobuf message, and a CRC-32C of both. */
 export function encodeManifest(manifest: Manifest): Buffer {
+  invariant(isContiguous(manifest), 'a manifest must list all offsets from its start to its end');
   const bytes = Buffer.concat([magic, encodeStored(Manifest, manifest), Buffer.alloc(4)]);
   bytes.writeUInt32BE(crc32c(bytes.subarray(0, -4)), bytes.length - 4);
   return bytes;
@@ -235,11 +244,12 @@ export function decodeManifest(bytes: Buffer): Manifest | undefined {
     return undefined;
   if (crc32c(bytes.subarray(0, -4)) !== bytes.readUInt32BE(bytes.length - 4)) return undefined;
   const manifest = decodeIfValid(Manifest, bytes.subarray(magic.length, -4));
-  if (manifest === undefined) return undefined;
+  return manifest !== undefined && isContiguous(manifest) ? manifest : undefined;
+}
+
+function isContiguous(manifest: Manifest): boolean {
   const { startOffset, endOffset } = manifest;
   const extents = [...manifest.pages, ...manifest.objects];
   const base = extents[0]?.baseOffset ?? startOffset;
-  return base <= startOffset && startOffset <= endOffset && coversRange(extents, base, endOffset)
-    ? manifest
-    : undefined;
+  return base <= startOffset && startOffset <= endOffset && coversRange(extents, base, endOffset);
 }

@@ -289,7 +289,7 @@ export class Uploader {
         await this.#producersAtEnd(manifest),
         context.clock.wall(),
       );
-      while (builder.endOffset < below && builder.bytes < maxBytes) {
+      while (builder.endOffset < below && builder.bytes < maxBytes && !builder.isIndexFull) {
         // Read through the log, which verifies checksums and has batches that its files still lack.
         const read = await this.#replica.log.borrowLocal(builder.endOffset, {
           maxBytes: readBytes,
@@ -302,7 +302,7 @@ export class Uploader {
         read.release();
         await yieldToEventLoop(context.clock);
       }
-      const object = builder.finish();
+      const object = builder.finish(context.options.image().nextProducerId);
       const next = await this.#bucket.writeObject(manifest, object, signal);
       this.#producers = object.producers;
       context.counts.uploadedBytes += object.extent.bytes;

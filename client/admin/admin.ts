@@ -1,4 +1,4 @@
-import type { TopicPartition } from '../../proto/model/ids.ts';
+import { type TopicPartition } from '../../proto/model/ids.ts';
 import type { TopicConfig, TopicDefaults } from '../../proto/model/topic-config.ts';
 import type { LogLevel } from '../../proto/runtime/logger.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -21,6 +21,11 @@ import {
   type ReassignOptions,
 } from './cluster-admin.ts';
 import { type ClusterEvent, clusterEvents, type EventsOptions } from './cluster-events.ts';
+import {
+  type CoordinatorRepair,
+  type RepairCoordinatorOptions,
+  repairCoordinator,
+} from './coordinator-repair.ts';
 import type { SpreadPlan } from './core/spread-plan.ts';
 import { type ClusterHealth, checkHealth } from './health.ts';
 import {
@@ -140,6 +145,14 @@ export interface Admin extends QueueAdmin {
    * @throws `UNKNOWN_BROKER` if the broker is not registered.
    */
   describeBroker(node: number, options?: RequestOptions): Promise<BrokerDetails>;
+  /**
+   * Lists the records that keep the coordinator of an internal partition from loading, as reported by
+   * {@link Admin.health}. With `acceptLoss`, discards them and waits for the coordinator to load.
+   */
+  repairCoordinator(
+    partition: TopicPartition,
+    options?: RepairCoordinatorOptions,
+  ): Promise<CoordinatorRepair>;
   /** Returns the log level of each node, or the error of a node that did not respond. */
   logLevels(options?: LogLevelOptions): Promise<readonly NodeLogLevel[]>;
   /**
@@ -245,6 +258,7 @@ export function createAdmin(context: ClientContext): Admin {
     health: (options) => checkHealth(context, options),
     describeBroker: (node, options) => fetchBrokerDetails(context, node, options),
     logLevels: (options) => readLogLevels(context, options),
+    repairCoordinator: (partition, options) => repairCoordinator(context, partition, options),
     setLogLevel: (level, options) => setLogLevel(context, level, options),
     drainBroker: (node, options) => cluster.drain(node, options),
     removeBroker: (node, options) => cluster.remove(node, options),

@@ -326,7 +326,12 @@ export class ClusterAdmin {
 
 /** Leaves out the fields that describe only the responding broker. */
 export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
-  const { isDiskFull: _disk, failingUploads: _uploads, ...response } = described;
+  const {
+    isDiskFull: _disk,
+    failedCoordinators: _coordinators,
+    failingUploads: _uploads,
+    ...response
+  } = described;
   return {
     ...response,
     controller: response.controller,

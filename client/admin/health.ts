@@ -1,6 +1,7 @@
 /** Judges the health of a cluster. Only metadata that the quorum has just confirmed counts. */
 
 import { adminService, type RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
+import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateNodeId, validateOptions, withDurations } from '../validation.ts';
@@ -25,7 +26,7 @@ export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
    * - `degraded`: a node is down or routed around, a disk is full, uploads fail, or replicas are out of sync or share a machine.
-   * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`.
+   * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, or a coordinator cannot load.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
@@ -76,6 +77,7 @@ export async function checkHealth(
     voteProblems(context, { cluster, voters }, limits),
     ...cluster.brokers.map((broker) => brokerProblems(context, broker, limits)),
   ]);
+  outages.push(...brokers.flatMap((broker) => broker.outages ?? []));
   const problems = [
     ...outages,
     ...partitionProblems(cluster.underReplicatedPartitions, 'under-replicated'),
@@ -83,7 +85,7 @@ export async function checkHealth(
       cluster.colocatedPartitions,
       'stored twice on one machine. Move a broker to another machine, or run "highwater cluster spread"',
     ),
-    ...brokers.flat(),
+    ...brokers.flatMap((broker) => broker.problems),
     ...cluster.brokers.flatMap(degradationProblems),
     ...votes,
   ];
@@ -132,19 +134,24 @@ async function brokerProblems(
   { calls }: ClientContext,
   { nodeId, state, address }: BrokerInfo,
   limits: RequestOptions,
-): Promise<string[]> {
-  if (!state.startsWith('active')) return [`Broker ${nodeId} is ${state}.`];
+): Promise<{ readonly problems: string[]; readonly outages?: string[] }> {
+  if (!state.startsWith('active')) return { problems: [`Broker ${nodeId} is ${state}.`] };
   const response = await calls
     .call(adminService.describeCluster, {}, limits, () => address)
     .catch(ignoreUnavailable);
-  if (response === undefined) return [`Broker ${nodeId} does not respond at ${address}.`];
-  return [
+  if (response === undefined)
+    return { problems: [`Broker ${nodeId} does not respond at ${address}.`] };
+  const problems = [
     ...(response.isDiskFull ? [`Broker ${nodeId} has a full disk and rejects writes.`] : []),
     ...partitionProblems(
       response.failingUploads ?? 0,
       `not being uploaded to remote storage; see "remote-upload-failed" in the log of broker ${nodeId}`,
     ),
   ];
+  const outages = response.failedCoordinators.map((failure) =>
+    describeCoordinatorFailure(nodeId, failure),
+  );
+  return { problems, outages };
 }
 
 function degradationProblems({ nodeId, state, degraded, probationMs }: BrokerInfo): string[] {

@@ -9,6 +9,13 @@ groups:
           severity: critical
         annotations:
           summary: "Some partitions have no leader. Run highwater topic describe to see which replicas they are waiting for."
+      - alert: HighwaterCoordinatorFailed
+        expr: sum(highwater_coordinators_failed) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A coordinator cannot load its log, so its groups, transactions, queues or locks are unavailable. Run highwater cluster health."
       - alert: HighwaterPartitionsBelowMinInsyncReplicas
         expr: sum(highwater_partitions_under_min_isr) > 0 or absent(highwater_partitions_under_min_isr)
         for: 1m

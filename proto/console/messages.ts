@@ -60,6 +60,8 @@ export interface NodeRow {
 /** Counters are cumulative since the process started. */
 export interface NodeStats {
   readonly isReady: boolean;
+  /** A description of each coordinator that the node cannot load. */
+  readonly coordinatorProblems: readonly string[];
   readonly residentBytes: number;
   readonly loopDelayUs: number;
   readonly producedBytes: number;

@@ -3,6 +3,7 @@
  * resolved here, once, so that decoding and encoding only run through a list of closures.
  */
 import { copyUnpooled } from '../model/buffer-retention.ts';
+import { limits } from '../model/limits.ts';
 import { readInt64 } from '../records/int64.ts';
 import { type MessageReader, MessageWriter, malformed } from './bytes.ts';
 import { defaultsOf, type FieldSpec, type Fields, type ScalarKind } from './schema.ts';
@@ -34,7 +35,7 @@ interface Body<Value> {
 }
 
 const nullLength = -1;
-const maxStringBytes = 32_767;
+const maxStringBytes = limits.maxKafkaStringBytes;
 
 const int16Codec: Codec<number> = {
   read: (reader) => reader.int16(),

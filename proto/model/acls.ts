@@ -121,9 +121,12 @@ export function validatePrincipal(principal: string): string | undefined {
   return validateName('principal name', principal.slice(principalPrefix.length));
 }
 
-/** Returns a message if a name is empty, too long, or could manipulate a terminal when printed. */
+/**
+ * Returns a message if a name is empty or too long, could manipulate a terminal when printed, or has a
+ * lone surrogate, which UTF-8 would store as another name.
+ */
 export function validateName(label: string, name: string): string | undefined {
-  if (name !== '' && name.length <= limits.maxClientIdBytes && !/\p{Cc}/u.test(name))
+  if (name !== '' && name.length <= limits.maxClientIdBytes && !/[\p{Cc}\p{Cs}]/u.test(name))
     return undefined;
   return invalid(label, name, `1 to ${limits.maxClientIdBytes} printable characters`);
 }

@@ -238,6 +238,10 @@ export const limits = {
   maxClientIdBytes: 255,
   /** ACLs in a cluster. Users and quotas each have the same limit. */
   maxAccessEntries: 20_000,
+  /** The longest string that Kafka's protocol can carry, and therefore the longest setting. */
+  maxKafkaStringBytes: 32_767,
+  /** Kafka's protocol and the batch header have a signed 32-bit integer for it. */
+  maxLeaderEpoch: 2_147_483_647,
   /** The same as in Kafka. */
   maxTopicNameBytes: 249,
 

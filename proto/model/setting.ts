@@ -2,6 +2,7 @@
  * Setting definitions. Validation, `--help` and the configuration reference are all generated from
  * them, so they cannot disagree.
  */
+import { limits } from './limits.ts';
 
 export type SettingType =
   | {
@@ -182,6 +183,11 @@ export function validateSetting(
   setting: SettingDefinition,
   value: string,
 ): SettingError | undefined {
+  const bytes = new TextEncoder().encode(value).length;
+  if (bytes > limits.maxKafkaStringBytes) {
+    const expected = `at most ${limits.maxKafkaStringBytes} bytes, not ${bytes}`;
+    return { name: setting.name, value: '…', expected };
+  }
   if (isValidSetting(setting.type, value)) return undefined;
   const reason = setting.type.kind === 'fixed' ? `. ${setting.description}` : '';
   return { name: setting.name, value, expected: describeSettingType(setting.type) + reason };

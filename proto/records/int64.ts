@@ -15,8 +15,10 @@ export function readInt64(bytes: Buffer, at: number): number | undefined {
   return Number.isSafeInteger(value) ? value : undefined;
 }
 
-/** Writes a safe integer as a signed 64-bit field. */
+/** Writes a safe integer as a signed 64-bit field. Throws for one that `readInt64` would reject. */
 export function writeInt64(bytes: Buffer, value: number, at: number): void {
+  if (Math.abs(value) > Number.MAX_SAFE_INTEGER)
+    throw new RangeError(`cannot store ${value}; expected at most 2^53 - 1 in magnitude`);
   const high = Math.floor(value / twoTo32);
   bytes.writeInt32BE(high, at);
   bytes.writeUInt32BE(value - high * twoTo32, at + 4);

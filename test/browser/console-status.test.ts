@@ -118,7 +118,7 @@ const state: StateMessage = {
     ...{ id: at + 1, address: '', rack: '', state: 'active', intent: 'serve', voter: null },
     ...{ leaders: 0, replicas: 0, statsAgeMs: 0, http: '' },
     stats: {
-      ...{ isReady, residentBytes: 0, loopDelayUs: 0, produceMs: [] },
+      ...{ isReady, coordinatorProblems: [], residentBytes: 0, loopDelayUs: 0, produceMs: [] },
       ...{ producedBytes: 0, producedRecords: 0, fetchedBytes: 0 },
     },
   })),
@@ -147,6 +147,22 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
     const pills = page.locator('.card .pill');
     await pills.first().waitFor();
     expect(await pills.allTextContents()).toEqual(['active', 'not ready']);
+  });
+
+  it('shows a coordinator that cannot load', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const nodes = state.nodes.map((node) => ({
+      ...node,
+      stats: node.stats && {
+        ...node.stats,
+        coordinatorProblems: [`Broker ${node.id} cannot load`],
+      },
+    }));
+    await expectText(
+      await openWithFeed(cluster, { ...state, nodes }),
+      'main',
+      'Broker 2 cannot load',
+    );
   });
 
   it('shows partition health as unknown when the node has no metadata', async () => {

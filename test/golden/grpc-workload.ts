@@ -197,6 +197,7 @@ async function administerCluster({ admin }: Client, leader: number): Promise<voi
   await admin.transferController(otherThan(controller, [1, 2, 3]));
   await expectRejection('INVALID_VOTERS', admin.addVoter(4, { timeoutMs: 5_000 }));
   await admin.finalizeFeatures();
+  await admin.repairCoordinator({ topic: '__groups', partition: 0 });
   await admin.setLogLevel('reset', { nodes: [1] });
   await admin.removeBroker(4);
 }

@@ -35,6 +35,7 @@ import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
+import type * as Unreadable from '../sim/scenarios/unreadable-state.ts';
 import { importMutant } from './mutants.ts';
 
 /** Runs one seed, and throws or rejects on a violation. */
@@ -292,6 +293,10 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectRateHolds(),
     (module) => module.expectCancelHolds(),
     (module) => module.expectRedriveRunsOnce(),
+  ]),
+  scenarioHarness<typeof Unreadable>('format', 'test/sim/scenarios/unreadable-state.ts', [
+    (module) => module.expectUnreadableRefused(),
+    (module) => module.expectJobSurvivesRepair('block'),
   ]),
   {
     name: 'lock-contention',

@@ -9,6 +9,7 @@ import { accessMutants } from './patches/access.ts';
 import { controllerMutants } from './patches/controller.ts';
 import { degradationMutants } from './patches/degradation.ts';
 import { electionMutants } from './patches/election.ts';
+import { formatMutants } from './patches/format.ts';
 import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
 import { leaseMutants } from './patches/lease.ts';
@@ -43,6 +44,7 @@ export const mutants: readonly Mutant[] = [
   ...groupMutants,
   ...kafkaGroupMutants,
   ...lockMutants,
+  ...formatMutants,
   ...queueMutants,
   ...producerMutants,
   ...storageMutants,

@@ -7,7 +7,7 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type NodeId, type TopicId } from '../../../proto/model/ids.ts';
+import { type NodeId, type PartitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
@@ -29,6 +29,10 @@ import {
   requireLoaded,
   waitForLatestMetadata,
 } from '../../cluster/metadata-source.ts';
+import {
+  type AnyCoordinator,
+  type UnreadableReport,
+} from '../../coordinator/runtime/coordinator-runtime.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
@@ -66,6 +70,7 @@ export interface AdminApiOptions {
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
+  readonly coordinators: readonly AnyCoordinator[];
   /** Undefined if the node has no bucket. */
   readonly remoteStorage?: { markBucket(): Promise<void> } | undefined;
 }
@@ -342,8 +347,34 @@ export class AdminApi {
         local?.maintenance.space.isOutOfSpace ?? false,
         context.listener,
       ),
+      failedCoordinators: this.#options.coordinators.flatMap((each) => each.failures()),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
     };
+  }
+
+  /** Lists the records that keep a coordinator from loading, and discards them if the loss is accepted. */
+  async repairCoordinator(
+    context: RequestContext,
+    request: {
+      readonly topic: string;
+      readonly partition: PartitionNumber;
+      readonly acceptLoss: boolean;
+    },
+  ): Promise<UnreadableReport> {
+    const { admission, coordinators } = this.#options;
+    admission.authorize(context, 'alter', { kind: 'cluster' });
+    const coordinator = coordinators.find(({ topicName }) => topicName === request.topic);
+    if (coordinator === undefined)
+      throw new HighwaterError(
+        'INVALID_REQUEST',
+        `topic ${JSON.stringify(request.topic)} has no coordinator; expected one of ${coordinators.map(({ topicName }) => topicName).join(', ')}`,
+      );
+    const report = coordinator.listUnreadable(request.partition);
+    if (request.acceptLoss && report.count > 0)
+      await admission.audited(context, 'repairCoordinator', { ...request, ...report }, () =>
+        coordinator.repair(request.partition),
+      );
+    return report;
   }
 
   /** Confirms the quorum, then describes the cluster from metadata that is at least as recent. */

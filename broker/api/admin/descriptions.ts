@@ -20,6 +20,7 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
+import { type CoordinatorFailure } from '../../../proto/model/coordinator-failure.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { failureToError } from '../../../proto/model/failure.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
@@ -61,6 +62,8 @@ export interface ClusterDescription {
   readonly isDiskFull: boolean;
   /** The partitions that the responding broker fails to upload, if any. */
   readonly failingUploads?: number | undefined;
+  /** The coordinators that the responding broker cannot load. */
+  readonly failedCoordinators: readonly CoordinatorFailure[];
 }
 
 interface BrokerDescription
@@ -102,7 +105,7 @@ export function describeCluster(
   metadata: MetadataSource,
   isDiskFull: boolean,
   listener?: string,
-): ClusterDescription {
+): Omit<ClusterDescription, 'failedCoordinators'> {
   const { image, activeController } = metadata;
   // An empty image would look like a healthy cluster.
   if (image.clusterId === undefined) {

@@ -26,6 +26,8 @@ interface Dependencies {
   readonly inspector: BatchInspector;
 }
 
+/** An empty batch can skip 2^31 offsets, so a client could otherwise use up all that can be stored. */
+const maxRestoredOffset = 2 ** 52;
 const allowedAttributes =
   attributeBits.codec | attributeBits.logAppendTime | attributeBits.deleteHorizon;
 
@@ -86,6 +88,11 @@ async function validate({ inspector }: Dependencies, bytes: Buffer): Promise<Bat
       throw new HighwaterError(
         'INVALID_RECORD',
         'a restored batch must not belong to a producer or a transaction',
+      );
+    if (header.lastOffset > maxRestoredOffset)
+      throw new HighwaterError(
+        'INVALID_RECORD',
+        `a restored batch ends at offset ${header.lastOffset}; expected at most ${maxRestoredOffset}`,
       );
     if (headers.push(header) > maxRestoredBatches)
       throw new HighwaterError(

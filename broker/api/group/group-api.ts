@@ -383,15 +383,10 @@ export class GroupApi {
         return [];
       }
       const topicId = resolveTopicId(metadata.image, entry);
-      const code =
-        isCheckedByAssignment(request) && topicId !== undefined
-          ? undefined
-          : lookupError(metadata.image, entry);
-      if (topicId === undefined || code !== undefined || position === undefined) {
-        const message =
-          'the commit has no position; expected the offset of the next record to process';
-        const failure =
-          code === undefined ? createFailure('INVALID_REQUEST', { message }) : createFailure(code);
+      const unknown = lookupError(metadata.image, entry);
+      const code = isCheckedByAssignment(request) && topicId !== undefined ? undefined : unknown;
+      if (topicId === undefined || code !== undefined || !isValidPosition(position)) {
+        const failure = code === undefined ? invalidPosition(position) : createFailure(code);
         results[index] = { topicId: entry.topicId, partition, failure };
         return [];
       }
@@ -403,6 +398,7 @@ export class GroupApi {
         metadata: truncateMetadata(entry.metadata),
         committedAtMs,
         isRemoval,
+        lookupError: unknown,
       };
     });
     const errors = await coordinator.shardFor(group).commit(group, { ...request, offsets });
@@ -454,11 +450,24 @@ export function groupPage<Summary extends { readonly group: string }>(
 }
 
 /**
- * A native member can only commit partitions that it holds, so they need no lookup. Kafka's members,
- * whose commits always state an instance ID (if only an empty one), can name any partition.
+ * A native member commits the partitions that it holds, even if their topic was just deleted, so the
+ * shard decides. Kafka's commits, which always state an instance ID (if only an empty one), need a lookup.
  */
 function isCheckedByAssignment({ memberId, instanceId }: CommitOffsetsRequest): boolean {
   return memberId !== '' && instanceId === undefined;
+}
+
+/** A committed position must also fit in the response to a Kafka client. */
+function isValidPosition(position: OffsetAndEpoch | undefined): position is OffsetAndEpoch {
+  return position !== undefined && position.leaderEpoch <= limits.maxLeaderEpoch;
+}
+
+function invalidPosition(position: OffsetAndEpoch | undefined): Failure {
+  const message =
+    position === undefined
+      ? 'the commit has no position; expected the offset of the next record to process'
+      : `the commit has leader epoch ${position.leaderEpoch}; expected at most ${limits.maxLeaderEpoch}`;
+  return createFailure('INVALID_REQUEST', { message });
 }
 
 function lookupError(image: MetadataImage, ref: PartitionRef): ErrorCode | undefined {

@@ -23,6 +23,7 @@ import {
   type PendingOffsets,
   replay,
 } from './core/group-state.ts';
+import { compensateGroupLoss, describeGroupRecord } from './core/lost-records.ts';
 import {
   currentAssignment,
   decideJoin,
@@ -83,6 +84,8 @@ const groupStateMachine: StateMachine<Groups, GroupRecord> = {
   replay,
   encode: encodeGroupRecord,
   decode: decodeGroupRecord,
+  describe: describeGroupRecord,
+  compensate: compensateGroupLoss,
   // Any number of offsets can be committed or deleted together. A group's tombstone comes last.
   isIndependent: ({ kind }) =>
     kind === 'offset' ||

@@ -20,6 +20,8 @@ export const lockMachine: StateMachine<LockTable, LockRecord> = {
   replay: replayLockRecord,
   encode,
   decode,
+  describe: (removal) =>
+    'name' in removal ? `a holder or waiter of lock ${JSON.stringify(removal.name)}` : removal.kind,
   // Removals and the counter precede the grant that depends on them.
   isIndependent: () => true,
   noOp: { kind: 'no-op' },

@@ -11,6 +11,10 @@ import {
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
+import {
+  type CoordinatorFailure,
+  describeCoordinatorFailure,
+} from '../../../proto/model/coordinator-failure.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -30,6 +34,7 @@ import {
   coordinatorLoading,
   type ShardOptions,
 } from './coordinator-shard.ts';
+import { type UnreadableRecord } from './unreadable-records.ts';
 
 /** What every coordinator needs from its broker. */
 export interface CoordinatorOptions {
@@ -69,6 +74,20 @@ export interface CoordinatorAddress {
   readonly port: number;
 }
 
+/** The records that keep a shard from loading. */
+export interface UnreadableReport {
+  readonly count: number;
+  /** The first `maxListedRecords`. */
+  readonly records: readonly UnreadableRecord[];
+}
+
+/** Any of the coordinators, as operators see it. */
+export type AnyCoordinator = Pick<
+  CoordinatorRuntime<never>,
+  'topicName' | 'failures' | 'listUnreadable' | 'repair'
+>;
+
+const maxListedRecords = 1_000;
 const tickIntervalMs = 200;
 const reloadDelayMs = 200;
 const maxLoadWaitMs = 2_000;
@@ -96,6 +115,8 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   readonly #definition: CoordinatorDefinition<Shard>;
   readonly #options: CoordinatorOptions;
   readonly #shards = new Map<Partition, { readonly epoch: LeaderEpoch; readonly shard: Shard }>();
+  /** Why the latest load of a shard failed. It stays set while the load is retried. */
+  readonly #failures = new Map<Partition, CoordinatorFailure>();
   readonly #watched = new Set<Partition>();
   /** Corruption persists, and the load is retried several times a second. */
   readonly #logOnce: RateLimitedLogger;
@@ -113,6 +134,10 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       overflow: 'count',
     });
     this.#unwatchImage = options.watchImage(() => this.#onImage());
+  }
+
+  get topicName(): string {
+    return this.#definition.topic.name;
   }
 
   /** The number of shards in the whole cluster. */
@@ -211,6 +236,37 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   /** The shards that are serving requests now, for background work. */
   *readyShards(): Generator<Shard> {
     for (const { shard } of this.#shards.values()) if (shard.isReady) yield shard;
+  }
+
+  /** The partitions that this broker leads, but cannot load. */
+  failures(): CoordinatorFailure[] {
+    return [...this.#failures.values()];
+  }
+
+  /** Lists what `repair` would discard. Throws unless the shard has loaded, or can be repaired. */
+  listUnreadable(partition: PartitionNumber): UnreadableReport {
+    this.#checkRegistered();
+    if (this.#topic()?.partitions.has(partition) !== true)
+      throw new HighwaterError('INVALID_REQUEST', `${this.topicName}/${partition} does not exist`);
+    const { unreadable, isReady } = this.shardAt(partition, `${this.topicName}/${partition}`);
+    if (isReady) return { count: 0, records: [] };
+    if (unreadable !== undefined)
+      return { count: unreadable.count, records: unreadable.list(maxListedRecords) };
+    const failure = this.failures().find((failed) => failed.partition === partition);
+    if (failure === undefined) throw coordinatorLoading();
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `discarding records cannot repair ${this.topicName}/${partition}. ${failure.reason}`,
+    );
+  }
+
+  /** Discards the records that keep a shard from loading, and starts to load it again. */
+  async repair(partition: PartitionNumber): Promise<void> {
+    for (const [replica, { shard }] of [...this.#shards]) {
+      if (replica.partition !== partition || shard.unreadable === undefined) continue;
+      this.#failures.delete(replica);
+      await shard.discardUnreadable().finally(() => this.#reload(replica, shard));
+    }
   }
 
   close(): void {
@@ -325,6 +381,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     const current = this.#shards.get(replica);
     if (current?.epoch === epoch) return;
     this.#shards.delete(replica);
+    this.#failures.delete(replica);
     current?.shard.close();
     if (epoch !== undefined && !this.#isClosed) this.#load(replica, epoch);
   }
@@ -335,14 +392,18 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       {
         log: new PartitionCoordinatorLog(replica, epoch, clock),
         clock,
-        onFailed: (cause) => this.#reloadLater(replica, shard, cause),
+        onFailed: (cause) =>
+          this.#reloadLater(replica, shard, () => this.#logWriteFailure(replica, cause)),
       },
       replica.partition,
     );
     this.#shards.set(replica, { epoch, shard });
     shard.load().then(
       () => {
+        // Another attempt would find the same records.
+        if (shard.unreadable !== undefined) this.#reportUnreadable(replica, shard.unreadable.count);
         if (!shard.isReady) return;
+        this.#failures.delete(replica);
         this.#logOnce.reset(logName(replica));
         const fields = { topic: this.#definition.topic.name, partition: replica.partition, epoch };
         logger.info(
@@ -351,49 +412,63 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
           fields,
         );
       },
-      (error: unknown) => this.#reloadLater(replica, shard, HighwaterError.from(error)),
+      (error: unknown) =>
+        this.#reloadLater(replica, shard, () =>
+          this.#reportLoadError(replica, HighwaterError.from(error)),
+        ),
     );
     this.#scheduleTick();
   }
 
-  #reloadLater(replica: Partition, shard: Shard, cause: HighwaterError): void {
+  #reloadLater(replica: Partition, shard: Shard, report: () => void): void {
     shard.close();
     if (this.#shards.get(replica)?.shard !== shard) return;
-    this.#logFailure(replica, cause);
-    this.#options.clock.after(reloadDelayMs, () => {
-      if (this.#shards.get(replica)?.shard !== shard) return;
-      this.#shards.delete(replica);
-      this.#reconcile(replica);
-    });
+    report();
+    this.#options.clock.after(reloadDelayMs, () => this.#reload(replica, shard));
   }
 
-  #logFailure(replica: Partition, { code, message: reason }: HighwaterError): void {
-    const { topicId, partition } = replica;
-    const topic = this.#definition.topic.name;
-    const name = logName(replica);
-    if (code === 'UNSUPPORTED_VERSION') {
-      const message = `The log of ${topic}/${partition} has a record that this version cannot read, so its coordinator is unavailable. Upgrade this node.`;
-      return this.#logOnce.error(
-        'coordinator-record-unknown',
-        message,
-        { topicId, partition },
-        name,
-      );
-    }
+  /** Replaces a shard, unless a change of leadership has already done so. */
+  #reload(replica: Partition, shard: Shard): void {
+    shard.close();
+    this.#reconcile(replica);
+    const current = this.#shards.get(replica);
+    if (current?.shard === shard) this.#load(replica, current.epoch);
+  }
+
+  #logWriteFailure({ partition }: Partition, { code, message }: HighwaterError): void {
+    this.#options.logger.warn(
+      'coordinator-reloading',
+      'Reloading the coordinator partition after a failed write.',
+      { topic: this.topicName, partition, code, reason: message },
+    );
+  }
+
+  #reportUnreadable(replica: Partition, count: number): void {
+    const reason = `It cannot read ${count} of its records. Run "highwater cluster repair-coordinator ${this.topicName}/${replica.partition}".`;
+    this.#report('coordinator-record-unreadable', replica, reason);
+  }
+
+  #reportLoadError(replica: Partition, { code, message }: HighwaterError): void {
+    if (code === 'NOT_COORDINATOR') return;
+    const elect = `highwater cluster elect ${this.topicName}/${replica.partition}`;
     if (code !== 'CORRUPT_LOG') {
-      const message = 'Reloading the coordinator partition after a failed read or write.';
-      return this.#options.logger.warn('coordinator-reloading', message, {
-        topic,
-        partition,
-        code,
-        reason,
-      });
+      const reason = `It failed with ${code}, and keeps trying. If this lasts, drain or restart the broker.`;
+      return this.#report('coordinator-load-failed', replica, reason, message);
     }
-    const message =
-      `The log of ${topic}/${partition} is corrupt, so its coordinator is unavailable until another replica leads. ` +
-      `If there is no other replica, discard its contents: stop this node, move logs/${name} to quarantine/${name}-damaged ` +
-      `in the data directory, start the node, and run "highwater cluster elect ${topic}/${partition} --unclean".`;
-    this.#logOnce.error('coordinator-log-corrupt', message, { topicId, partition }, name);
+    const name = logName(replica);
+    const reason =
+      'Its log is corrupt, so it is unavailable until another replica leads. ' +
+      `If there is no other replica, discard its contents: stop the node, move logs/${name} to quarantine/${name}-damaged ` +
+      `in the data directory, start the node, and run "${elect} --unclean".`;
+    this.#report('coordinator-log-corrupt', replica, reason, message);
+  }
+
+  #report(event: string, replica: Partition, reason: string, cause?: string): void {
+    const { topicId, partition } = replica;
+    const failure = { topic: this.topicName, partition, reason };
+    this.#failures.set(replica, failure);
+    const message = describeCoordinatorFailure(this.#options.nodeId, failure);
+    this.#logOnce.error(event, message, { topicId, partition, cause }, logName(replica));
   }
 
   #scheduleTick(): void {

@@ -6,6 +6,7 @@ import {
   type ShardWriterOptions,
 } from './shard-writer.ts';
 import type { StateMachine } from './state-machine.ts';
+import { UnreadableRecords } from './unreadable-records.ts';
 
 export interface ShardOptions extends ShardWriterOptions {
   /** Called when a failed append has closed the shard. This broker may still be the leader. */
@@ -26,12 +27,14 @@ export abstract class CoordinatorShard<State, Change> {
   protected readonly writer: ShardWriter<Change>;
   readonly #machine: StateMachine<State, Change>;
   readonly #options: ShardOptions;
-  #phase: 'loading' | 'ready' | 'closed' = 'loading';
+  readonly #unreadable: UnreadableRecords<State, Change>;
+  #phase: 'loading' | 'unreadable' | 'ready' | 'closed' = 'loading';
 
   constructor(machine: StateMachine<State, Change>, options: ShardOptions) {
     this.#machine = machine;
     this.#options = options;
     this.state = machine.initialState();
+    this.#unreadable = new UnreadableRecords(machine, this.state);
     this.writer = new ShardWriter(machine, options, (cause) => {
       this.close();
       options.onFailed(cause);
@@ -42,22 +45,30 @@ export abstract class CoordinatorShard<State, Change> {
     return this.#phase === 'ready' && this.#options.log.isLeader;
   }
 
-  /** Replays the log, then starts serving requests. */
+  /** The records that keep the shard from serving, if its load has found any. */
+  get unreadable(): Pick<UnreadableRecords<State, Change>, 'count' | 'list'> | undefined {
+    return this.#phase === 'unreadable' ? this.#unreadable : undefined;
+  }
+
+  /** Replays the log, then starts serving requests unless some records are `unreadable`. */
   async load(): Promise<void> {
-    await this.#options.log.load((stored) => {
-      const record = this.#machine.decode(stored.key(), stored.value());
-      // Skipping a record could lose a lock or the outcome of a transaction.
-      if (record === undefined)
-        throw new HighwaterError(
-          'UNSUPPORTED_VERSION',
-          `unknown coordinator record at offset ${stored.offset}`,
-        );
-      this.#machine.replay(this.state, record, stored.timestamp);
-    });
+    await this.#options.log.load((stored) => this.#unreadable.replay(stored));
+    if (this.#phase === 'loading' && this.#unreadable.count > 0) this.#phase = 'unreadable';
     await this.prepare();
     if (this.#phase !== 'loading') return;
     this.#phase = 'ready';
     this.onLoaded();
+  }
+
+  /** Replaces the unreadable records in the log. Whatever the outcome, the shard must be loaded anew. */
+  async discardUnreadable(): Promise<void> {
+    this.#phase = 'loading';
+    this.writer.checkWritable();
+    for (const record of this.#unreadable.replacements(this.#options.clock.wall())) {
+      this.writer.appendStored(record);
+      if (this.writer.isBusy) await this.writeAndWait([]);
+    }
+    await this.writeAndWait([]);
   }
 
   /** Fails pending and future requests with NOT_COORDINATOR. */
@@ -85,6 +96,11 @@ export abstract class CoordinatorShard<State, Change> {
   /** Throws unless the shard can accept a request. */
   protected checkReady(): void {
     if (this.#phase === 'loading') throw coordinatorLoading();
+    if (this.#phase === 'unreadable')
+      throw new HighwaterError(
+        'COORDINATOR_LOADING',
+        'the coordinator cannot read its log; run "highwater cluster health" to see how to repair it',
+      );
     if (!this.isReady) throw notCoordinator();
     this.writer.checkCapacity();
   }

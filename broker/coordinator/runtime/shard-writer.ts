@@ -163,6 +163,11 @@ export class ShardWriter<Change> {
     this.#enqueue({ records: [], bytes: 0, ...chunks.at(-1), done });
   }
 
+  /** Appends a record that is already encoded. */
+  appendStored(record: StoredRecord): void {
+    this.append([{ records: [record], bytes: recordSize(record) }], () => undefined);
+  }
+
   /** Fails all uncommitted decisions. The next leader may still commit those already appended. */
   close(error: HighwaterError): void {
     if (this.#failure !== undefined) return;

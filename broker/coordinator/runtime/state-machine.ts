@@ -11,7 +11,7 @@ export interface StateMachine<State, Change> {
   replay(state: State, record: Change, timestampMs: number): void;
   /** Throws for a record that `decode` would not return. Use `encodeStored`, which ensures that. */
   encode(record: Change): StoredRecord;
-  /** Returns undefined for an unknown record, which fails the load. */
+  /** Returns undefined for an unknown record, and throws for a malformed one. Both fail the load. */
   decode(key: Buffer | null, value: Buffer | null): Change | undefined;
   /**
    * Whether the record is valid without the records that follow it in its decision. A large
@@ -19,6 +19,13 @@ export interface StateMachine<State, Change> {
    * atomically.
    */
   isIndependent(record: Change): boolean;
+  /** Says what a tombstone removes, for an operator. */
+  describe(removal: Change): string;
+  /**
+   * The records that keep the state consistent when a repair discards an unreadable record. `removal`
+   * is the tombstone of its key, which follows unless one of these has that key.
+   */
+  compensate?(state: State, removal: Change): Change[];
   /** A record without effect. Committing it proves that this broker is still the leader. */
   readonly noOp: Change;
 }

@@ -77,6 +77,7 @@ const transactionStateMachine: StateMachine<Transactions, TransactionRecord> = {
   replay: replayTransaction,
   encode: encodeTransactionRecord,
   decode: decodeTransactionRecord,
+  describe: ({ transactionalId }) => `transactional ID ${JSON.stringify(transactionalId)}`,
   isIndependent: () => true,
   // No transactional ID is empty.
   noOp: { transactionalId: '', state: undefined },

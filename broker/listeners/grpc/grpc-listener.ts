@@ -103,6 +103,9 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   router.unary(adminService.describeCluster, (context) =>
     Promise.resolve(admin.describeCluster(context)),
   );
+  router.unary(adminService.repairCoordinator, (context, request) =>
+    admin.repairCoordinator(context, request),
+  );
   router.unary(adminService.describeQuorum, (context) => admin.describeQuorum(context));
   router.unary(adminService.describeBroker, (context) =>
     Promise.resolve(admin.describeBroker(context)),

@@ -69,6 +69,13 @@ const beginning: SharePosition = {
   scanEpoch: leaderEpoch(0),
   deadCount: 0,
 };
+const lostHead: ShareHead = {
+  leaderEpoch: 0,
+  session: '',
+  sequence: 0,
+  revision: 0,
+  partitionCount: 0,
+};
 
 export function shareKey({ queueId, topicId, partition }: ShareId): string {
   return `${queueId}/${partitionKey(topicId, partition)}`;
@@ -158,6 +165,18 @@ export function decideReplace(store: ShareStore, request: SessionRequest): Queue
   const head = { ...headOfSession(store, request), session: '', position };
   if (position === undefined) return shareRemoval(store, share);
   // With the head first, an interrupted reset repeats records instead of skipping them.
+  return [{ kind: 'head', share, head }, ...blockRemovals(store, share)];
+}
+
+/**
+ * Starts again at the first unfinished record, after a part of the state was lost. The records of a
+ * missing block would otherwise count as finished (rule S65).
+ */
+export function rewindShare(store: ShareStore, share: string): QueueRecord[] {
+  const known = store.heads.get(share) ?? lostHead;
+  const { startOffset, deadCount } = known.position ?? beginning;
+  const position = { ...beginning, startOffset, scanOffset: startOffset, deadCount };
+  const head = { ...known, session: '', position };
   return [{ kind: 'head', share, head }, ...blockRemovals(store, share)];
 }
 

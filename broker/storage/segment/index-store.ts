@@ -139,7 +139,7 @@ export class IndexStore {
   }
 }
 
-function encodeIndex(snapshot: IndexSnapshot): Buffer {
+export function encodeIndex(snapshot: IndexSnapshot): Buffer {
   const bytes = Buffer.allocUnsafe(headerBytes + 8 * snapshot.entries.length + 4);
   writeInt64(bytes, snapshot.indexedTo, 0);
   writeInt64(bytes, snapshot.firstTimestamp, 8);
@@ -159,7 +159,7 @@ function isIntact(bytes: Buffer): boolean {
   return crc32c(bytes.subarray(0, end)) === bytes.readUInt32BE(end);
 }
 
-function decodeIndex(bytes: Buffer, maxEntries = Infinity): IndexSnapshot {
+export function decodeIndex(bytes: Buffer, maxEntries = Infinity): IndexSnapshot {
   const end = Math.min(bytes.length - 4, headerBytes + maxEntries * entryBytes);
   const entries: number[] = [];
   for (let at = headerBytes; at < end; at += 8) entries.push(readInt64(bytes, at) ?? 0);

@@ -23,6 +23,9 @@ export function OverviewPage() {
   const partitions = cluster.ordered.filter(({ topic }) => !topic.isInternal);
   const internal = countHealth(cluster.ordered.filter(({ topic }) => topic.isInternal));
   const unavailable = internal.leaderless + internal['under-min-isr'];
+  const coordinatorProblems = cluster.nodes
+    .filter(({ state }) => state !== 'fenced')
+    .flatMap(({ stats }) => stats?.coordinatorProblems ?? []);
   return (
     <Page title="Overview">
       <SummaryTiles partitions={partitions} />
@@ -31,6 +34,9 @@ export function OverviewPage() {
           text={`${plural(unavailable, 'internal partition')} cannot accept writes, so some groups cannot commit offsets.`}
         />
       )}
+      {coordinatorProblems.map((text) => (
+        <Problem key={text} text={text} />
+      ))}
       {controls.sample && <SampleTraffic sample={controls.sample} />}
       <NodeCards />
       <div class="split">

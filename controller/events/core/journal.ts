@@ -38,6 +38,8 @@ export interface JournalPage {
 
 /** The estimated memory use of an event, excluding its strings. */
 const overheadBytes = 160;
+/** A page ends once its events' estimate reaches this, so that it fits in the header of a link frame. */
+const targetPageBytes = limits.maxLinkHeaderBytes / 4;
 
 export class Journal {
   readonly #maxBytes: number;
@@ -112,13 +114,15 @@ export class Journal {
     const oldest = this.#next - (this.#events.length - this.#first);
     const from = Math.max(query.fromSequence, oldest);
     const events: JournalEvent[] = [];
+    let bytes = 0;
     for (let sequence = from; sequence < this.#next; sequence++) {
       const event = this.#events[this.#first + sequence - oldest];
       if (event === undefined || !matches(event, query)) continue;
-      if (events.length >= query.limit) {
+      if (events.length >= query.limit || bytes >= targetPageBytes) {
         return this.#page(events, sequence, false);
       }
       events.push(event);
+      bytes += estimateBytes(event);
     }
     return this.#page(events, Math.max(this.#next, from), true);
   }

@@ -48,6 +48,7 @@ export function serveApi(
   const { tokens, metadata = new FakeMetadata() } = overrides;
   const authenticator = tokens === undefined ? openAuthenticator : tokenAuthenticator(tokens);
   const api = createBrokerApi({
+    coordinators: [],
     nodeId: nodeId(1),
     clock,
     access: new AccessControl(

@@ -2,6 +2,7 @@
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { ClusterBackup } from '../../../broker/backup/cluster-backup.ts';
 import { Replay } from '../../../broker/backup/core/replay.ts';
 import { ClientRestoreTarget } from '../../../broker/cli/restore-target.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
@@ -127,6 +128,23 @@ it('storage verify warns of the topics whose records are not backed up', async (
 });
 
 describe('cluster restore', () => {
+  it('restores a group whose offsets do not fit in one request', { tags: 'slow' }, async () => {
+    const bucket = await copyOfBucket('many-offsets');
+    for (const backup of await ClusterBackup.list(new DirectoryStore('', bucket)))
+      for await (const copy of backup.allOffsets())
+        await copy.update(1_000, (previous) => ({
+          copiedAtMs: 1,
+          offsets: (previous?.offsets ?? [])
+            .filter((entry) => entry.topicId === ordersId)
+            .flatMap((entry) =>
+              Array.from({ length: 4_200 }, () => ({ ...entry, metadata: 'x'.repeat(4_096) })),
+            ),
+        }));
+    await using cluster = await open(bucket);
+    expect(await cluster.run(`cluster restore --from file://${bucket}`)).toMatchObject({ code: 0 });
+    expect(await committed(cluster.hw)).toEqual(['orders 4']);
+  });
+
   it.each([
     ['copy', ''],
     ['take over', '--take-over'],
@@ -309,6 +327,9 @@ describe('in a cluster that is in use', () => {
     await expect(target.append(partition, gap(0, 1).subarray(0, 60))).rejects.toMatchObject({
       code: 'CORRUPT_BATCH',
     });
+    await expect(target.append(partition, gap(2 ** 52, 2 ** 52 + 2))).rejects.toThrow(
+      'expected at most',
+    );
     await target.append(partition, gap(0, 1e10));
     await target.append(partition, gap(0, 1e10));
     await target.setGuard('far', undefined);

@@ -20,7 +20,14 @@ const created = topics.map((id) =>
 );
 const zeros = partitions.map(() => offset(0));
 const report: ReadTelemetryResponse = {
-  ...{ http: '', ready: true, residentBytes: 0, loopDelayUs: 0, traffic: undefined },
+  ...{
+    http: '',
+    ready: true,
+    coordinatorProblems: [],
+    residentBytes: 0,
+    loopDelayUs: 0,
+    traffic: undefined,
+  },
   topics: topics.map((id) => ({
     ...{ topicId: id, partitions, leading: zeros, logStarts: zeros },
     ...{ logEnds: zeros, storedEnds: zeros, watermarks: zeros, sizes: zeros },

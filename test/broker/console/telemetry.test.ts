@@ -8,6 +8,7 @@ import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 const report: ReadTelemetryResponse = {
   http: '',
   ready: true,
+  coordinatorProblems: [],
   residentBytes: 7,
   loopDelayUs: 0,
   traffic: undefined,

@@ -2,13 +2,12 @@ import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { withFormatCheck } from '../../../broker/backup/bucket-check.ts';
-import { encodeCopy } from '../../../broker/backup/cluster-backup.ts';
+import { joinPages } from '../../../broker/backup/copy-format.ts';
 import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
 import { DataDirectory, directoryFormat } from '../../../broker/storage/data-directory.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
 import { bucketFormat, encodeManifest } from '../../../broker/tiering/bucket-format.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
-import { MetadataCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
@@ -97,7 +96,7 @@ describe.each([
 
 describe('a damaged bucket in the current format', () => {
   const empty = Buffer.alloc(0);
-  const backup = Buffer.concat(encodeCopy(MetadataCopy, MetadataCopy.decode(empty)));
+  const backup = Buffer.concat(joinPages([empty]));
 
   async function openBucket() {
     const { root, dispose } = await scratch();

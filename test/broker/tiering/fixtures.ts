@@ -32,7 +32,7 @@ export function sampleObject(
     stampBatch(batch, 0, { baseOffset: offset(at), leaderEpoch: leaderEpoch(epoch) });
     builder.add(batch, [{ producerId: 7, firstOffset: at, markerOffset: at, laterStart: at + 1 }]);
   }
-  return builder.finish();
+  return builder.finish(8);
 }
 
 /** A manifest with one sample object for each of the epochs. */

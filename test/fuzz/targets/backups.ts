@@ -1,22 +1,19 @@
 import assert from 'node:assert/strict';
-import { decodeCopy, encodeCopy } from '../../../broker/backup/cluster-backup.ts';
+import { joinPages, splitPages } from '../../../broker/backup/copy-format.ts';
 import { parseListing } from '../../../broker/tiering/object-store/s3-store.ts';
-import { OffsetsCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseStorageUrl } from '../../../proto/model/storage-url.ts';
 import type { FuzzTarget } from '../runner.ts';
-
-const sample = { fence: 3, copiedAtMs: 1_000, offsets: [] };
 
 /** The checksummed envelope of a backup's objects. The `messages` target covers their contents. */
 export const backupCopyTarget: FuzzTarget = {
   name: 'backup-copy',
   async seeds() {
-    return [Buffer.concat(encodeCopy(OffsetsCopy, sample))];
+    return [Buffer.concat(joinPages([Buffer.from('first'), Buffer.from('second')]))];
   },
   check(input) {
-    const copy = decodeCopy(OffsetsCopy, input);
-    if (copy !== undefined) assert.deepEqual(Buffer.concat(encodeCopy(OffsetsCopy, copy)), input);
+    const copy = splitPages(input);
+    if (copy !== undefined) assert.deepEqual(Buffer.concat(joinPages(copy)), input);
   },
 };
 

@@ -37,6 +37,8 @@ interface CommitEntry extends OffsetRecord {
   readonly partition: PartitionKey;
   /** Removes the partition's committed offset instead of setting it. */
   readonly isRemoval?: boolean | undefined;
+  /** Set if the metadata lacks the partition. Only a member that holds it may then commit it. */
+  readonly lookupError?: ErrorCode | undefined;
 }
 
 export interface CommitDecision {
@@ -48,7 +50,11 @@ export interface CommitDecision {
 /** Commits the offsets that pass `commitFence`. */
 export function decideCommit(group: GroupState, commit: Commit): CommitDecision {
   const fence = commitFence(group, commit);
-  const errors = commit.offsets.map(({ partition }) => fence(partition));
+  const held = group.members.get(commit.memberId)?.held;
+  const errors = commit.offsets.map(
+    ({ partition, lookupError }) =>
+      fence(partition) ?? (held?.has(partition) ? undefined : lookupError),
+  );
   // If a partition appears several times, only its last offset is written.
   const records = new Map<PartitionKey, GroupRecord>();
   commit.offsets.forEach(

@@ -991,6 +991,8 @@ export interface DescribeClusterResponse {
   readonly underMinIsrPartitions: number;
   /** The responding broker is out of disk space and rejects writes, including reassigned replicas. */
   readonly isDiskFull: boolean;
+  /** The coordinators that the responding broker cannot load. */
+  readonly failedCoordinators: readonly CoordinatorFailure[];
   /** The number of partitions that the responding broker fails to upload to remote storage, if any. */
   readonly failingUploads?: number | undefined;
   /** Partitions with two replicas on one machine, because a broker has changed its machine. */
@@ -1011,6 +1013,7 @@ export const DescribeClusterResponse = {
     if (message.underReplicatedPartitions !== 0) writer.uint32(80).uint32(message.underReplicatedPartitions);
     if (message.underMinIsrPartitions !== 0) writer.uint32(88).uint32(message.underMinIsrPartitions);
     if (message.isDiskFull) writer.uint32(96).bool(message.isDiskFull);
+    for (const item of message.failedCoordinators) CoordinatorFailure.write(item, writer.uint32(106).fork()).ldelim();
     if (message.failingUploads !== undefined) writer.uint32(184).uint32(message.failingUploads);
     if (message.colocatedPartitions !== 0) writer.uint32(232).uint32(message.colocatedPartitions);
     return writer;
@@ -1031,6 +1034,7 @@ export const DescribeClusterResponse = {
     let underReplicatedPartitions_: number = 0;
     let underMinIsrPartitions_: number = 0;
     let isDiskFull_: boolean = false;
+    const failedCoordinators_: CoordinatorFailure[] = [];
     let failingUploads_: number | undefined = undefined;
     let colocatedPartitions_: number = 0;
     while (reader.pos < end) {
@@ -1048,16 +1052,167 @@ export const DescribeClusterResponse = {
         case 80: underReplicatedPartitions_ = reader.uint32(); break;
         case 88: underMinIsrPartitions_ = reader.uint32(); break;
         case 96: isDiskFull_ = reader.bool(); break;
+        case 106: checkListLimit(failedCoordinators_.length, 'failed_coordinators'); failedCoordinators_.push(CoordinatorFailure.read(reader, beginNested(reader))); break;
         case 184: failingUploads_ = reader.uint32(); break;
         case 232: colocatedPartitions_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return decodeMessage('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
+  },
+};
+
+export interface CoordinatorFailure {
+  readonly topic: string;
+  readonly partition: number;
+  /** What is wrong and what to do. */
+  readonly reason: string;
+}
+
+export const CoordinatorFailure = {
+  write(message: CoordinatorFailure, writer: Writer): Writer {
+    if (message.topic.length > 0) writer.uint32(10).string(message.topic);
+    if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
+    if (message.reason.length > 0) writer.uint32(26).string(message.reason);
+    return writer;
+  },
+  encode(message: CoordinatorFailure): readonly Uint8Array[] {
+    return [CoordinatorFailure.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): CoordinatorFailure {
+    let topic_: string = '';
+    let partition_: number = 0;
+    let reason_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topic_ = countValue(readName(reader, 'topic')); break;
+        case 16: partition_ = reader.uint32(); break;
+        case 26: reason_ = countValue(readName(reader, 'reason')); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topic: topic_, partition: partition_, reason: reason_ };
+  },
+  decode(bytes: Uint8Array): CoordinatorFailure {
+    return decodeMessage('CoordinatorFailure', bytes, (reader) => CoordinatorFailure.read(reader, reader.len));
+  },
+};
+
+export interface RepairCoordinatorRequest {
+  /** `__groups`, `__transactions`, `__queues` or `__locks`. */
+  readonly topic: string;
+  readonly partition: PartitionNumber;
+  /** Discards the records for good. Otherwise they are only listed. */
+  readonly acceptLoss: boolean;
+}
+
+export const RepairCoordinatorRequest = {
+  write(message: RepairCoordinatorRequest, writer: Writer): Writer {
+    if (message.topic.length > 0) writer.uint32(10).string(message.topic);
+    if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
+    if (message.acceptLoss) writer.uint32(24).bool(message.acceptLoss);
+    return writer;
+  },
+  encode(message: RepairCoordinatorRequest): readonly Uint8Array[] {
+    return [RepairCoordinatorRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RepairCoordinatorRequest {
+    let topic_: string = '';
+    let partition_: PartitionNumber = 0 as PartitionNumber;
+    let acceptLoss_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topic_ = countValue(readName(reader, 'topic')); break;
+        case 16: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
+        case 24: acceptLoss_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topic: topic_, partition: partition_, acceptLoss: acceptLoss_ };
+  },
+  decode(bytes: Uint8Array): RepairCoordinatorRequest {
+    return decodeMessage('RepairCoordinatorRequest', bytes, (reader) => RepairCoordinatorRequest.read(reader, reader.len));
+  },
+};
+
+export interface RepairCoordinatorResponse {
+  /** The number of unreadable records before this call. 0 if the coordinator has loaded. */
+  readonly count: number;
+  /** The first 1,000. */
+  readonly records: readonly UnreadableRecord[];
+}
+
+export const RepairCoordinatorResponse = {
+  write(message: RepairCoordinatorResponse, writer: Writer): Writer {
+    if (message.count !== 0) writer.uint32(8).uint32(message.count);
+    for (const item of message.records) UnreadableRecord.write(item, writer.uint32(18).fork()).ldelim();
+    return writer;
+  },
+  encode(message: RepairCoordinatorResponse): readonly Uint8Array[] {
+    return [RepairCoordinatorResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RepairCoordinatorResponse {
+    let count_: number = 0;
+    const records_: UnreadableRecord[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: count_ = reader.uint32(); break;
+        case 18: checkListLimit(records_.length, 'records'); records_.push(UnreadableRecord.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { count: count_, records: records_ };
+  },
+  decode(bytes: Uint8Array): RepairCoordinatorResponse {
+    return decodeMessage('RepairCoordinatorResponse', bytes, (reader) => RepairCoordinatorResponse.read(reader, reader.len));
+  },
+};
+
+export interface UnreadableRecord {
+  readonly offset: number;
+  /** What the record stored, such as a member of a group. */
+  readonly subject: string;
+  readonly reason: string;
+}
+
+export const UnreadableRecord = {
+  write(message: UnreadableRecord, writer: Writer): Writer {
+    if (message.offset !== 0) writeVarint64(writer.uint32(8), 'uint64', message.offset);
+    if (message.subject.length > 0) writer.uint32(18).string(message.subject);
+    if (message.reason.length > 0) writer.uint32(26).string(message.reason);
+    return writer;
+  },
+  encode(message: UnreadableRecord): readonly Uint8Array[] {
+    return [UnreadableRecord.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): UnreadableRecord {
+    let offset_: number = 0;
+    let subject_: string = '';
+    let reason_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: offset_ = readVarint64(reader, 'uint64', 'offset'); break;
+        case 18: subject_ = countValue(readName(reader, 'subject')); break;
+        case 26: reason_ = countValue(readName(reader, 'reason')); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { offset: offset_, subject: subject_, reason: reason_ };
+  },
+  decode(bytes: Uint8Array): UnreadableRecord {
+    return decodeMessage('UnreadableRecord', bytes, (reader) => UnreadableRecord.read(reader, reader.len));
   },
 };
 
@@ -2840,6 +2995,9 @@ export const adminService = {
   describeNode: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeNode', request: DescribeNodeRequest, response: DescribeNodeResponse } satisfies UnaryMethod<DescribeNodeRequest, DescribeNodeResponse>,
   /** Changes one node's log level until it restarts. Relayed like DescribeNode, and safe to retry. */
   setLogLevel: { kind: 'unary', path: '/highwater.v1.AdminService/SetLogLevel', request: SetLogLevelRequest, response: SetLogLevelResponse } satisfies UnaryMethod<SetLogLevelRequest, SetLogLevelResponse>,
+  /** Lists or discards the records that keep a coordinator from loading. Call the partition's leader.
+   * Safe to retry. */
+  repairCoordinator: { kind: 'unary', path: '/highwater.v1.AdminService/RepairCoordinator', request: RepairCoordinatorRequest, response: RepairCoordinatorResponse } satisfies UnaryMethod<RepairCoordinatorRequest, RepairCoordinatorResponse>,
   /** Sets or resets the settings of a consumer group, which need not exist. */
   alterGroup: { kind: 'unary', path: '/highwater.v1.AdminService/AlterGroup', request: AlterGroupRequest, response: AlterGroupResponse } satisfies UnaryMethod<AlterGroupRequest, AlterGroupResponse>,
   /** Returns the settings that have been set for a consumer group. */

@@ -367,6 +367,7 @@ const grpcRows = [
     'describe-configs cluster',
   ),
   grpc(adminService.setLogLevel, { level: 'reset' }, 'alter-configs cluster'),
+  grpc(adminService.repairCoordinator, { topic: 'absent' }, 'alter cluster'),
   grpc(adminService.drainBroker, absentNode, 'alter cluster'),
   grpc(adminService.removeBroker, absentNode, 'alter cluster'),
   grpc(adminService.electLeader, { topic: 'absent' }, 'alter cluster'),

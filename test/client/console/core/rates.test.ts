@@ -44,6 +44,7 @@ function node(producedBytes: number): NodeRow {
     http: '',
     stats: {
       isReady: true,
+      coordinatorProblems: [],
       residentBytes: 0,
       loopDelayUs: 0,
       producedBytes,

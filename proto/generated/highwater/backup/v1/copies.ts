@@ -38,8 +38,8 @@ export const MetadataCopy = {
       switch (tag) {
         case 8: fence_ = readVarint64(reader, 'uint64', 'fence'); break;
         case 16: copiedAtMs_ = readVarint64(reader, 'uint64', 'copied_at_ms'); break;
-        case 26: checkListLimit(topics_.length, 'topics', 200000); topics_.push(TopicCopy.read(reader, beginNested(reader))); break;
-        case 34: checkListLimit(records_.length, 'records', 200000); records_.push(MetadataRecord.read(reader, beginNested(reader))); break;
+        case 26: checkListLimit(topics_.length, 'topics'); topics_.push(TopicCopy.read(reader, beginNested(reader))); break;
+        case 34: checkListLimit(records_.length, 'records'); records_.push(MetadataRecord.read(reader, beginNested(reader))); break;
         case 40: nextProducerId_ = readVarint64(reader, 'uint64', 'next_producer_id'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
@@ -157,7 +157,7 @@ export const OffsetsCopy = {
       switch (tag) {
         case 8: fence_ = readVarint64(reader, 'uint64', 'fence'); break;
         case 16: copiedAtMs_ = readVarint64(reader, 'uint64', 'copied_at_ms'); break;
-        case 26: checkListLimit(offsets_.length, 'offsets', 400000); offsets_.push(OffsetCopy.read(reader, beginNested(reader))); break;
+        case 26: checkListLimit(offsets_.length, 'offsets'); offsets_.push(OffsetCopy.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -255,7 +255,7 @@ export const LogCopy = {
         case 24: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
         case 32: startOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'start_offset'), 'start_offset'); break;
         case 40: endOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'end_offset'), 'end_offset'); break;
-        case 50: checkListLimit(parts_.length, 'parts', 200000); parts_.push(LogPart.read(reader, beginNested(reader))); break;
+        case 50: checkListLimit(parts_.length, 'parts'); parts_.push(LogPart.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }

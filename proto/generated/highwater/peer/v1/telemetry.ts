@@ -40,6 +40,8 @@ export interface ReadTelemetryResponse {
   readonly topics: readonly TopicTelemetry[];
   /** Absent on a node without logs. */
   readonly diskFreeBytes?: number | undefined;
+  /** A description of each coordinator that the node cannot load. */
+  readonly coordinatorProblems: readonly string[];
 }
 
 export const ReadTelemetryResponse = {
@@ -51,6 +53,7 @@ export const ReadTelemetryResponse = {
     if (message.traffic !== undefined) TrafficTotals.write(message.traffic, writer.uint32(42).fork()).ldelim();
     for (const item of message.topics) TopicTelemetry.write(item, writer.uint32(50).fork()).ldelim();
     if (message.diskFreeBytes !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.diskFreeBytes);
+    for (const item of message.coordinatorProblems) writer.uint32(66).string(item);
     return writer;
   },
   encode(message: ReadTelemetryResponse): readonly Uint8Array[] {
@@ -64,6 +67,7 @@ export const ReadTelemetryResponse = {
     let traffic_: TrafficTotals | undefined = undefined;
     const topics_: TopicTelemetry[] = [];
     let diskFreeBytes_: number | undefined = undefined;
+    const coordinatorProblems_: string[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -74,11 +78,12 @@ export const ReadTelemetryResponse = {
         case 42: traffic_ = TrafficTotals.read(reader, beginNested(reader)); break;
         case 50: checkListLimit(topics_.length, 'topics', 100000); topics_.push(TopicTelemetry.read(reader, beginNested(reader))); break;
         case 56: diskFreeBytes_ = readVarint64(reader, 'uint64', 'disk_free_bytes'); break;
+        case 66: checkListLimit(coordinatorProblems_.length, 'coordinator_problems'); coordinatorProblems_.push(countValue(reader.string())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_ };
+    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_ };
   },
   decode(bytes: Uint8Array): ReadTelemetryResponse {
     return decodeMessage('ReadTelemetryResponse', bytes, (reader) => ReadTelemetryResponse.read(reader, reader.len));

@@ -25,7 +25,7 @@ export interface Manifest {
   readonly objects: readonly Extent[];
   /** When the topic was found to be deleted. Its objects are removed after a grace period. */
   readonly deletedAtMs?: number | undefined;
-  /** Above every producer ID that has been uploaded. */
+  /** Above every producer ID that the cluster had issued at the last upload. */
   readonly nextProducerId: number;
 }
 
@@ -68,8 +68,8 @@ export const Manifest = {
         case 32: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
         case 40: startOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'start_offset'), 'start_offset'); break;
         case 48: endOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'end_offset'), 'end_offset'); break;
-        case 58: checkListLimit(epochs_.length, 'epochs', 1000000); epochs_.push(UploadedEpoch.read(reader, beginNested(reader))); break;
-        case 66: checkListLimit(pages_.length, 'pages', 1000000); pages_.push(Extent.read(reader, beginNested(reader))); break;
+        case 58: checkListLimit(epochs_.length, 'epochs', 400000); epochs_.push(UploadedEpoch.read(reader, beginNested(reader))); break;
+        case 66: checkListLimit(pages_.length, 'pages', 400000); pages_.push(Extent.read(reader, beginNested(reader))); break;
         case 74: checkListLimit(objects_.length, 'objects'); objects_.push(Extent.read(reader, beginNested(reader))); break;
         case 80: deletedAtMs_ = readVarint64(reader, 'uint64', 'deleted_at_ms'); break;
         case 88: nextProducerId_ = readVarint64(reader, 'uint64', 'next_producer_id'); break;
@@ -239,7 +239,7 @@ export const ObjectIndex = {
       const tag = reader.tag();
       switch (tag) {
         case 10: checkListLimit(blocks_.length, 'blocks'); blocks_.push(Block.read(reader, beginNested(reader))); break;
-        case 18: checkListLimit(aborts_.length, 'aborts', 1000000); aborts_.push(UploadedAbort.read(reader, beginNested(reader))); break;
+        case 18: checkListLimit(aborts_.length, 'aborts', 400000); aborts_.push(UploadedAbort.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }

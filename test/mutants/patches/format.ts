@@ -1,0 +1,38 @@
+/** Mutants of the checks on what is stored, and of a coordinator's repair. */
+import type { Mutant } from '../patch.ts';
+
+export const formatMutants: readonly Mutant[] = [
+  {
+    name: 'format/store-unreadable',
+    rule: 'S63',
+    breaks: 'A message is stored although its decoder refuses it.',
+    patches: [
+      { file: 'proto/codegen/stored.ts', find: 'if (problem === undefined)', replace: 'if (true)' },
+    ],
+  },
+  {
+    name: 'format/skip-unreadable',
+    rule: 'S64',
+    breaks: 'A coordinator serves without a record that it cannot read.',
+    patches: [
+      {
+        file: 'broker/coordinator/runtime/coordinator-shard.ts',
+        find: 'this.#unreadable.count > 0',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'format/finish-lost-block',
+    rule: 'S65',
+    breaks:
+      "A repair drops a queue's block but keeps its position, so the block's jobs count as finished.",
+    patches: [
+      {
+        file: 'broker/queue/queue-machine.ts',
+        find: 'rewindShare(store, removal.share)',
+        replace: '[]',
+      },
+    ],
+  },
+];
