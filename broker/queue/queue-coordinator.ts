@@ -90,6 +90,7 @@ class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
   async open(request: OpenShareRequest, session: string): Promise<ShareHead> {
     this.checkReady();
     const head = decideOpen(this.state, { ...request, session });
+    if (head.position === undefined) return head;
     // The leader may not know yet that the queue was deleted.
     this.#collectedRevision = undefined;
     await this.change(() => [{ kind: 'head', share: request.share, head }]);

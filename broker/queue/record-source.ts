@@ -1,6 +1,9 @@
 /**
  * Reads a share partition's records. Recent reads are cached, so a batch is normally decompressed
  * once, when it is scanned, however many workers share it.
+ *
+ * Local records never wait long for the bucket. Once a read from it has failed or been slow,
+ * `readableFrom` excludes its records until `probe` succeeds.
  */
 
 import type { QueueImage } from '../../proto/metadata/image.ts';
@@ -14,6 +17,7 @@ import { batchHeaders } from '../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
+import { whenAborted } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { ScannedRecord } from './core/share-partition.ts';
@@ -26,6 +30,8 @@ interface RecordSourceOptions {
   /** Aborts when the share partition closes. Nothing is cached after that. */
   readonly signal: AbortSignal;
   readonly cache: ChunkCache;
+  /** The offset below which records are only in the bucket. 0 if the topic is not tiered. */
+  remoteEnd(): number;
 }
 
 /** The result of one read: every record from `from` up to, but not including, `end`. */
@@ -47,6 +53,8 @@ interface RecordSelection {
   readonly found: Offset[];
   /** Offsets whose records were removed by compaction. */
   readonly missing: Offset[];
+  /** Offsets whose records the bucket did not supply in time. */
+  readonly unavailable: Offset[];
 }
 
 const KiB = 1024;
@@ -59,6 +67,8 @@ const maxCacheBytes = 64 * 1024 * KiB;
 /** Keeps the linear search short. */
 const maxChunksPerSource = 64;
 const maxScannedRecords = 16_384;
+/** How long a read from the bucket may hold up a response. */
+const maxBucketWaitMs = 1_000;
 /** Only this many of a record's headers are examined. */
 export const maxExaminedHeaders = 1_000;
 
@@ -91,6 +101,8 @@ export class RecordSource {
   readonly #chunks = new Set<Chunk>();
   /** Workers that miss the same batch wait for one read of it. */
   readonly #reads = new Semaphore(1);
+  readonly #remoteReads = new Semaphore(1);
+  #isBucketFailing = false;
   #recordBytes = KiB;
 
   constructor(partition: PartitionRef, options: RecordSourceOptions) {
@@ -101,6 +113,17 @@ export class RecordSource {
   /** The mean size of the records in the last scan. */
   get recordBytes(): number {
     return this.#recordBytes;
+  }
+
+  /** Records below this offset cannot be read at present. */
+  get readableFrom(): number {
+    return this.#isBucketFailing ? this.#options.remoteEnd() : 0;
+  }
+
+  /** Reads a record below `readableFrom` into the cache. If that succeeds, all count as readable again. */
+  async probe(at: Offset): Promise<void> {
+    await this.#chunkAt(at, maxReadBytes);
+    this.#isBucketFailing = false;
   }
 
   /** Examines some records from an offset below the last stable offset, and returns the queue's jobs. */
@@ -132,18 +155,28 @@ export class RecordSource {
     return { records, end };
   }
 
-  /** Finds the records at ascending offsets. Stops before it exceeds `maxBytes`, but finds at least one. */
+  /**
+   * Finds the records at ascending offsets. Stops before it exceeds `maxBytes`, unless with the first.
+   */
   async select(offsets: readonly Offset[], maxBytes: number): Promise<RecordSelection> {
-    const { selected, found, missing }: RecordSelection = { selected: [], found: [], missing: [] };
+    const { selected, found, missing }: Omit<RecordSelection, 'unavailable'> = { selected: [], found: [], missing: [] };
     let chunk: Chunk | undefined;
     let batch: IndexedBatch | undefined;
     let bytes = 0;
     let heldBytes = 0;
-    for (const at of offsets) {
+    let skipBelow = 0;
+    const unavailable: Offset[] = [];
+    for (const [position, at] of offsets.entries()) {
+      if (at < skipBelow) continue;
       if (chunk === undefined || at >= chunk.end) {
         // Each scattered record retains a whole chunk until the response is built.
         if (heldBytes > limits.maxBatchBytes) break;
-        chunk = await this.#chunkAt(at, this.#readBytes(offsets, found.length + missing.length));
+        chunk = await this.#promptChunkAt(at, this.#readBytes(offsets, position));
+        if (chunk === undefined) {
+          skipBelow = this.readableFrom;
+          unavailable.push(...offsets.slice(position).filter((each) => each < this.readableFrom));
+          continue;
+        }
         heldBytes += chunk.memoryBytes;
       }
       if (batch === undefined || at > batch.header.lastOffset)
@@ -160,7 +193,7 @@ export class RecordSource {
       else selected.push({ batch, indexes: [index] });
       found.push(at);
     }
-    return { selected, found, missing };
+    return { selected, found, missing, unavailable };
   }
 
   /** Encodes selected records for a worker. */
@@ -172,8 +205,13 @@ export class RecordSource {
 
   /** The timestamp of the first record in a short read from an offset. */
   async timestampFrom(at: Offset): Promise<number | undefined> {
-    const { batches } = await this.#chunkAt(at, minReadBytes);
-    const batch = batches.find((each) => each.indexFrom(at) < each.header.recordCount);
+    const chunk = await this.#promptChunkAt(at, minReadBytes);
+    if (chunk === undefined)
+      throw new HighwaterError(
+        'REMOTE_STORAGE_UNAVAILABLE',
+        `the bucket did not supply offset ${at} within ${maxBucketWaitMs} ms`,
+      );
+    const batch = chunk.batches.find((each) => each.indexFrom(at) < each.header.recordCount);
     return batch?.cursorAt(batch.indexFrom(at)).timestamp;
   }
 
@@ -190,9 +228,24 @@ export class RecordSource {
     return minReadBytes + bytesUpTo(offsets.findLast((at) => bytesUpTo(at) < maxReadBytes) ?? from);
   }
 
-  async #chunkAt(at: Offset, maxBytes: number): Promise<Chunk> {
+  /** Like `#chunkAt`, but resolves to undefined if the bucket fails or is slow. `probe` reports why. */
+  async #promptChunkAt(at: Offset, maxBytes: number): Promise<Chunk | undefined> {
+    if (at >= this.#options.remoteEnd()) return this.#chunkAt(at, maxBytes);
+    const timeout = new AbortController();
+    const timer = this.#options.clock.after(maxBucketWaitMs, () => timeout.abort());
+    const chunk = await Promise.race([
+      this.#chunkAt(at, maxBytes, timeout.signal).catch(() => undefined),
+      whenAborted(timeout.signal),
+    ]);
+    timer.cancel();
+    if (chunk === undefined) this.#isBucketFailing = true;
+    return chunk;
+  }
+
+  async #chunkAt(at: Offset, maxBytes: number, signal?: AbortSignal): Promise<Chunk> {
     const cached = () => [...this.#chunks].find(({ from, end }) => from <= at && at < end);
-    return cached() ?? this.#reads.run(async () => cached() ?? this.#read(at, maxBytes));
+    const reads = at < this.#options.remoteEnd() ? this.#remoteReads : this.#reads;
+    return cached() ?? reads.run(async () => cached() ?? this.#read(at, maxBytes), signal);
   }
 
   async #read(at: Offset, maxBytes: number): Promise<Chunk> {

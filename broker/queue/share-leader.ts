@@ -20,7 +20,7 @@ import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import { type DeliveryPolicy, type Instant, SharePartition } from './core/share-partition.ts';
-import type { ShareId, SharePosition } from './core/share-store.ts';
+import { type ShareId, type SharePosition, startInTopic } from './core/share-store.ts';
 import { DeadLetterWriter } from './dead-letters.ts';
 import { deliveryPolicy } from './delivery-policy.ts';
 import type { QueueCoordinator } from './queue-coordinator.ts';
@@ -58,7 +58,7 @@ export interface ShareStats {
   readonly oldestTimestampMs?: number | undefined;
 }
 
-export type ShareTask = 'scan' | 'dead-letters' | 'store' | 'age';
+export type ShareTask = 'scan' | 'dead-letters' | 'store' | 'age' | 'bucket';
 
 const MiB = 1024 * 1024;
 /** Scanning pauses here, at about 3.8 million waiting records, or 1.3 million with distinct keys. */
@@ -113,7 +113,8 @@ export class ShareLeader {
     const log = options.logs.open(queue.name, signal);
     this.id = { queueId: queue.queueId, topicId, partition };
     this.ref = { topicId, topic, partition };
-    this.source = new RecordSource(this.ref, { clock, cache, log, signal });
+    const remoteEnd = () => (replica.log.remote === undefined ? 0 : replica.localStartOffset);
+    this.source = new RecordSource(this.ref, { clock, cache, log, signal, remoteEnd });
     this.#log = log;
     this.#queue = queue;
     this.#replica = replica;
@@ -232,13 +233,13 @@ export class ShareLeader {
   stats(): ShareStats | undefined {
     if (this.#share === undefined) return undefined;
     const { startOffset, scanOffset, deadCount } = this.#position(this.#share);
-    const { ready, suspects, blocked, delayed, held, dying } = this.#share.counts;
+    const { ready, suspects, blocked, delayed, held, dying, stranded } = this.#share.counts;
     const endOffset = this.#replica.lastStableOffset;
     return {
       leaderEpoch: this.#leadership.epoch,
       startOffset,
       endOffset,
-      ready: ready + suspects + blocked + Math.max(0, endOffset - scanOffset),
+      ready: ready + suspects + blocked + stranded + Math.max(0, endOffset - scanOffset),
       inFlight: held + dying,
       delayed,
       dead: deadCount,
@@ -296,16 +297,8 @@ export class ShareLeader {
   }
 
   async #load(): Promise<void> {
-    const { clock, metadata, queueCoordinator } = this.#options;
-    const initial = this.#positionAt(await this.#initialOffset());
-    // Creates `__queues` on first use.
-    if (topicNamed(metadata.image, queuesTopic) === undefined) await queueCoordinator.findAll();
-    const stored = await this.#session.open({
-      leaderEpoch: this.#leadership.epoch,
-      revision: metadata.image.revision,
-      position: initial,
-      partitionCount: metadata.image.topics.get(this.id.topicId)?.partitions.size ?? 0,
-    });
+    const { clock } = this.#options;
+    const stored = await this.#findPosition();
     // After an unclean election, the offsets beyond the end of that epoch hold different records.
     const epochEnd =
       stored.scanEpoch === 0 ? undefined : this.#replica.endOfEpoch(stored.scanEpoch);
@@ -323,10 +316,9 @@ export class ShareLeader {
     this.#scheduleStep();
   }
 
-  /** Where the queue starts if it has no state. Also waits until a new leader can serve its whole log. */
-  async #initialOffset(): Promise<Offset> {
+  /** Waits until a new leader can serve its whole log, opens the session, and returns where to continue. */
+  async #findPosition(): Promise<SharePosition> {
     const { clock } = this.#options;
-    const { from } = this.#queue.settings;
     const replica = this.#replica;
     await waitUntil(() => replica.isHighWatermarkCurrent || !replica.isLeader, {
       clock,
@@ -334,9 +326,29 @@ export class ShareLeader {
       signal: this.#closed.signal,
       subscribe: (wake) => replica.onceChanged(wake),
     });
+    const latest = await this.#log.findOffset(this.id, 'latest');
+    const from = startInTopic(this.#queue, this.ref);
+    // Other lookups may need the bucket, so a queue that has a position must do without them.
+    const stored = await this.#openSession(
+      from === 'latest' ? this.#positionAt(latest) : undefined,
+    );
+    if (stored !== undefined) return stored;
     const wanted =
       typeof from === 'string' ? from : Math.max(0, Math.floor(clock.wall() - from.agoMs));
-    return this.#log.findOffset(this.id, wanted);
+    const initial = this.#positionAt(await this.#log.findOffset(this.id, wanted));
+    return (await this.#openSession(initial)) ?? initial;
+  }
+
+  async #openSession(position: SharePosition | undefined): Promise<SharePosition | undefined> {
+    const { metadata, queueCoordinator } = this.#options;
+    // Creates `__queues` on first use.
+    if (topicNamed(metadata.image, queuesTopic) === undefined) await queueCoordinator.findAll();
+    return this.#session.open({
+      leaderEpoch: this.#leadership.epoch,
+      revision: metadata.image.revision,
+      position,
+      partitionCount: metadata.image.topics.get(this.id.topicId)?.partitions.size ?? 0,
+    });
   }
 
   #step(): void {
@@ -348,7 +360,10 @@ export class ShareLeader {
       if (!this.offers('ready') && !this.offers('suspects') && this.failure === undefined) break;
       offer();
     }
-    if (share.counts.dying > 0) this.#start('dead-letters', () => this.#writeDeadLetters(share));
+    const { strandedOffset } = share;
+    if (strandedOffset !== undefined)
+      this.#start('bucket', () => this.source.probe(strandedOffset));
+    if (share.dying(1).length > 0) this.#start('dead-letters', () => this.#writeDeadLetters(share));
     if (share.changedBlockCount > 0 || this.#writes.wanted > this.#writes.started)
       this.#start('store', () => this.#store(share));
     this.#memory.set(share.memoryBytes);
@@ -363,6 +378,7 @@ export class ShareLeader {
 
   #advance(share: SharePartition): void {
     share.advance(this.#now(), this.#policy());
+    share.setReadableFrom(this.source.readableFrom);
     const dropped = share.dropBelow(this.#replica.logStartOffset);
     if (dropped !== undefined) this.#options.onDropped(this, dropped);
   }

@@ -28,6 +28,8 @@ const maxMemoryBytes = 512 * 1024 * 1024;
 const taskFailures: Readonly<Record<ShareTask, string>> = {
   scan: 'Cannot read new records for a queue; retrying.',
   age: "Cannot read a queue's oldest record; retrying.",
+  bucket:
+    'Cannot read records of a queue from remote storage; retrying. Local records are still delivered.',
   store: "Cannot store a queue's state; records in flight will be delivered again.",
   'dead-letters':
     "Cannot write dead letters; retrying. Check that the dead-letter topic exists and accepts writes from the route's owner.",

@@ -9,7 +9,6 @@ import {
 import { brokerMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { StoredBlock } from './core/share-partition.ts';
 import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
@@ -32,13 +31,15 @@ export class ShareSession {
     this.#identity = { share: shareKey(id), session: '' };
   }
 
-  /** Fences earlier sessions, and returns the stored position. The request's own is for a queue that has none. */
-  async open(request: Omit<OpenShareRequest, 'share'>): Promise<SharePosition> {
+  /**
+   * Fences earlier sessions, and returns the stored position. The request's own is for a queue that has
+   * none. If neither has one, no session begins.
+   */
+  async open(request: Omit<OpenShareRequest, 'share'>): Promise<SharePosition | undefined> {
     const { session, position } = await this.#call(brokerMethods.openShare, {
       ...this.#identity,
       ...request,
     });
-    invariant(position !== undefined, 'an open share partition has a position');
     this.#identity.session = session;
     return position;
   }

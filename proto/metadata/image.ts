@@ -104,6 +104,8 @@ export interface QueueImage {
   readonly settings: QueueSettings;
   /** Undefined without a dead-letter topic. */
   readonly routeOwner?: RouteOwner | undefined;
+  /** The ID that each topic in `queue.topics` had when it was added there. */
+  readonly topicIds: ReadonlyMap<string, string>;
 }
 
 /** Counts of the partitions that one broker hosts. */

@@ -502,11 +502,18 @@ function deleteQueue(draft: ImageDraft, name: string): undefined {
 
 function putQueue(
   draft: ImageDraft,
-  { name, queueId, config, routeOwner }: QueueChanged,
+  { name, queueId, config, topicIds, routeOwner }: QueueChanged,
 ): string | undefined {
   if (name === '') return 'the queue name is empty';
   if (!isUuid(queueId)) return 'the queue ID is not a UUID';
-  const queue = { name, queueId, config, routeOwner, settings: readQueueSettings(config) };
+  const queue = {
+    name,
+    queueId,
+    config,
+    topicIds,
+    routeOwner,
+    settings: readQueueSettings(config),
+  };
   draft.queues = draft.queues.set(name, queue, draft.owner);
   return undefined;
 }

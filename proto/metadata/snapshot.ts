@@ -20,8 +20,8 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
   for (const acl of image.acls.values()) yield record('aclAdded', acl);
   for (const user of image.users.values()) yield record('userChanged', user);
   for (const quota of image.quotas.values()) yield record('quotaChanged', quota);
-  for (const { name, queueId, config, routeOwner } of image.queues.values())
-    yield record('queueChanged', { name, queueId, config, routeOwner });
+  for (const { name, queueId, config, topicIds, routeOwner } of image.queues.values())
+    yield record('queueChanged', { name, queueId, config, topicIds, routeOwner });
   for (const [group, config] of image.groupConfigs.entries())
     yield record('groupConfigChanged', { group, config });
   if (nextProducerId > 0) {

@@ -39,7 +39,7 @@ const definitions = {
     },
     default: 'latest',
     description:
-      'Where the queue starts in a topic that it has not read before. Partitions added later are read in full. Creating a queue explicitly sets this to earliest.',
+      'Where the queue starts in a topic that it has not read before. Partitions added later, and recreated topics in queue.topics, are read in full. Creating a queue explicitly sets this to earliest.',
   },
   'share.delivery.count.limit': {
     type: { kind: 'integer', min: 1, max: maxQueueAttempts, unit: 'count' },

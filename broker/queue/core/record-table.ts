@@ -26,6 +26,8 @@ export const Status = {
   staged: 7,
   /** Waits for its dead letter to be written. */
   dying: 8,
+  /** Due, but only in a bucket that cannot be read. */
+  stranded: 9,
 } as const;
 export type Status = (typeof Status)[keyof typeof Status];
 

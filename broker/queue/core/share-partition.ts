@@ -132,7 +132,13 @@ const abandonmentsOfSuspect = 2;
 const keyEntryBytes = 64;
 /** Locks are checked at most this often, because a check visits every acquired record. */
 const expiryIntervalMs = 10;
-const droppable: readonly Status[] = [Status.delayed, Status.ready, Status.suspect, Status.dying];
+const droppable: readonly Status[] = [
+  Status.delayed,
+  Status.ready,
+  Status.suspect,
+  Status.dying,
+  Status.stranded,
+];
 
 export class SharePartition {
   /** What has happened to records since this object was created. */
@@ -158,6 +164,7 @@ export class SharePartition {
   #time: Instant;
   #scanOffset: Offset;
   #stackChars = 0;
+  #readableFrom = 0;
   #nextDueMs = Number.POSITIVE_INFINITY;
   #nextExpiryMs = Number.POSITIVE_INFINITY;
 
@@ -180,7 +187,7 @@ export class SharePartition {
   }
 
   get counts(): Readonly<
-    Record<'ready' | 'suspects' | 'blocked' | 'delayed' | 'held' | 'dying', number>
+    Record<'ready' | 'suspects' | 'blocked' | 'delayed' | 'held' | 'dying' | 'stranded', number>
   > {
     const table = this.#table;
     return {
@@ -191,6 +198,7 @@ export class SharePartition {
       held:
         table.count(Status.reserved) + table.count(Status.acquired) + table.count(Status.staged),
       dying: table.count(Status.dying),
+      stranded: table.count(Status.stranded),
     };
   }
 
@@ -246,6 +254,22 @@ export class SharePartition {
     if (time.nowMs >= this.#nextExpiryMs) this.#expireLocks();
     if (time.wallMs >= this.#nextDueMs)
       this.#nextDueMs = this.#table.visitDue(time.wallMs, (row) => this.#schedule(row, 0));
+  }
+
+  /** Sets aside the records below an offset, so that they do not hold up those that can be read. */
+  setReadableFrom(from: number): void {
+    if (from === this.#readableFrom) return;
+    this.#readableFrom = from;
+    for (const status of [Status.ready, Status.suspect, Status.stranded])
+      for (const row of this.#table.having(status))
+        if (row.offset < from !== (status === Status.stranded)) this.#schedule(row, 0);
+  }
+
+  /** A record that was set aside, and whose delivery or dead letter is due. */
+  get strandedOffset(): Offset | undefined {
+    if (this.#readableFrom === 0) return undefined;
+    const [row] = this.#table.having(Status.stranded);
+    return row?.offset ?? [...this.#deadReasons.keys()].find((at) => at < this.#readableFrom);
   }
 
   /** Adds the records up to `end`. Other offsets, such as markers and aborted records, are finished. */
@@ -384,12 +408,13 @@ export class SharePartition {
     }
   }
 
-  /** Up to `limit` records that need a dead letter, in offset order. */
+  /** Up to `limit` readable records that need a dead letter, in offset order. */
   dying(limit: number): DyingRecord[] {
     const records: DyingRecord[] = [];
     let stackChars = 0;
     for (const [at, reason] of this.#deadReasons) {
       if (records.length === limit || stackChars >= maxStackChars.perWrite) break;
+      if (at < this.#readableFrom) continue;
       const stack = this.#deadStacks.get(at);
       stackChars += stack?.length ?? 0;
       records.push({ offset: at, reason, stack, attempts: this.#table.find(at)?.attempts ?? 0 });
@@ -574,6 +599,10 @@ export class SharePartition {
       row.timeMs = dueMs;
       row.status = Status.delayed;
       this.#nextDueMs = Math.min(this.#nextDueMs, dueMs);
+      return;
+    }
+    if (row.offset < this.#readableFrom) {
+      row.status = Status.stranded;
       return;
     }
     const isLastChance = row.attempts + 1 >= this.#policy.attempts;

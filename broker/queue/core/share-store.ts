@@ -5,9 +5,10 @@
  * is applied. Writes are numbered, so a delayed copy cannot undo a later one. Blocks are opaque here.
  */
 
+import type { QueueImage } from '../../../proto/metadata/image.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { partitionNumber, type TopicIdPartition } from '../../../proto/model/ids.ts';
+import { partitionNumber, type TopicIdPartition, type TopicRef } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import {
   type PartitionKey,
@@ -102,6 +103,15 @@ export function replayQueueRecord(store: ShareStore, record: QueueRecord): void 
   else blocks.set(record.block, copyUnpooled(record.value));
   if (blocks.size === 0) store.blocks.delete(share);
   else store.blocks.set(share, blocks);
+}
+
+/** Where a queue starts without a stored position. A recreated topic is newer than the queue, and is read in full. */
+export function startInTopic(
+  { settings, topicIds }: QueueImage,
+  { topic, topicId }: TopicRef,
+): QueueImage['settings']['from'] {
+  const isRecreated = (topicIds.get(topic) ?? topicId) !== topicId;
+  return isRecreated ? 'earliest' : settings.from;
 }
 
 /**

@@ -67,10 +67,22 @@ export function decideAlterQueue(
   const keepsOwner = JSON.stringify(routeOwner) === JSON.stringify(before?.routeOwner);
   if (before !== undefined && keepsOwner && diffSettings(before.config, config) === undefined)
     return decided(undefined);
+  const topicIds = new Map(
+    settings.topics.map((topic) => [
+      topic,
+      before?.topicIds.get(topic) ?? topicNamed(image, topic)?.topicId ?? '',
+    ]),
+  );
   return (
     checkTopics(image, before?.settings ?? defaultQueueSettings, settings) ??
     decided(undefined, [
-      record('queueChanged', { name, queueId: before?.queueId ?? newQueueId, config, routeOwner }),
+      record('queueChanged', {
+        name,
+        queueId: before?.queueId ?? newQueueId,
+        config,
+        topicIds,
+        routeOwner,
+      }),
     ])
   );
 }

@@ -1198,6 +1198,8 @@ export interface QueueChanged {
   readonly config: ReadonlyMap<string, string>;
   /** Absent without a dead-letter topic. */
   readonly routeOwner?: RouteOwner | undefined;
+  /** The ID that each topic in queue.topics had when it was added there. */
+  readonly topicIds: ReadonlyMap<string, string>;
 }
 
 export const QueueChanged = {
@@ -1206,6 +1208,7 @@ export const QueueChanged = {
     if (message.queueId.length > 0) writer.uint32(18).string(message.queueId);
     for (const [key, value] of message.config) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
+    for (const [key, value] of message.topicIds) { writer.uint32(162).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     return writer;
   },
   encode(message: QueueChanged): readonly Uint8Array[] {
@@ -1216,6 +1219,7 @@ export const QueueChanged = {
     let queueId_: string = '';
     const config_: Map<string, string> = new Map();
     let routeOwner_: RouteOwner | undefined = undefined;
+    const topicIds_: Map<string, string> = new Map();
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1232,11 +1236,21 @@ export const QueueChanged = {
           checkEnd(reader, stop); config_.set(key, value ?? ''); break;
         }
         case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
+        case 162: {
+          checkListLimit(topicIds_.size, 'topic_ids'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
+          while (reader.pos < stop) {
+            const inner = reader.tag();
+            if (inner === 10) key = countValue(reader.string());
+            else if (inner === 18) value = countValue(reader.string());
+            else reader.skipType(inner & 7, 0, inner >>> 3);
+          }
+          checkEnd(reader, stop); topicIds_.set(countLongName(key), value ?? ''); break;
+        }
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { name: name_, queueId: queueId_, config: config_, routeOwner: routeOwner_ };
+    return { name: name_, queueId: queueId_, config: config_, routeOwner: routeOwner_, topicIds: topicIds_ };
   },
   decode(bytes: Uint8Array): QueueChanged {
     return decodeMessage('QueueChanged', bytes, (reader) => QueueChanged.read(reader, reader.len));

@@ -294,7 +294,7 @@ export interface OpenShareRequest {
   readonly share: string;
   readonly leaderEpoch: number;
   readonly revision: number;
-  /** Used if the share partition has no state yet. */
+  /** Used if the share partition has no state yet. If both are absent, no session begins. */
   readonly position?: SharePositionValue | undefined;
   /** How many partitions the topic has now. */
   readonly partitionCount: number;
