@@ -59,7 +59,10 @@ export interface BrokerApi {
 
 export interface BrokerApiOptions
   extends AdmissionOptions,
-    Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'remoteStorage'> {
+    Pick<
+      AdminApiOptions,
+      'coordinators' | 'storage' | 'settings' | 'remoteStorage' | 'queueHolds'
+    > {
   readonly nodeId: NodeId;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;

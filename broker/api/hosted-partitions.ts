@@ -26,7 +26,10 @@ export const noTopicId = '' as TopicId;
 
 export interface HostedTopic
   extends Partial<
-      Pick<TopicSettings, 'usesLogAppendTime' | 'kafkaAcksOne' | 'guardLock' | 'compacts'>
+      Pick<
+        TopicSettings,
+        'usesLogAppendTime' | 'kafkaAcksOne' | 'guardLock' | 'compacts' | 'maxJobAgeMs'
+      >
     >,
     TimestampLimits {
   readonly topicId: TopicId;
@@ -81,6 +84,7 @@ function toHostedTopic({ topicId, name, settings }: TopicImage): HostedTopic {
     maxTimestampAheadMs: settings.maxTimestampAheadMs,
     maxTimestampBehindMs: settings.maxTimestampBehindMs,
     compacts: settings.compacts,
+    maxJobAgeMs: settings.maxJobAgeMs,
     kafkaAcksOne: settings.kafkaAcksOne,
     guardLock: settings.guardLock,
   };

@@ -44,6 +44,7 @@ import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
 import { createQueueCoordinator, type QueueCoordinator } from '../queue/queue-coordinator.ts';
+import { QueueHolds } from '../queue/queue-holds.ts';
 import type { ShareLeader } from '../queue/share-leader.ts';
 import { queueHost, type ShareLeaders } from '../queue/share-leaders.ts';
 import { ControllerChannel } from '../replication/controller-channel.ts';
@@ -90,6 +91,7 @@ export class BrokerRole {
   readonly #cluster: ClusterMember;
   readonly #controllerChannel: ControllerChannel;
   readonly #replicaRuntime: ReplicaRuntime;
+  readonly #queueHolds: QueueHolds;
   readonly metadata: MetadataCache;
   readonly traffic = new TrafficStats();
   readonly tiering: TieringManager;
@@ -141,12 +143,20 @@ export class BrokerRole {
       reassignments: reassignmentPolicy(options.reassignmentBytesPerSecond, () => this.image),
     });
     this.metadata.watch(() => streams.updateThrottle(this.image, nodeId));
+    this.#queueHolds = new QueueHolds({
+      clock,
+      metadata: this.metadata,
+      retentionCheckMs: options.logs.limits.retentionCheckMs,
+      replicas: () => this.replicas(),
+      shareLeaders: () => this.shareLeaders(),
+    });
     this.#replicaRuntime = new ReplicaRuntime({
       clock,
       logger,
       streams,
       controller: this.#controllerChannel,
       topicName: (topicId) => this.image.topics.get(topicId)?.name,
+      queueHold: (replica) => this.#queueHolds.holdOn(replica),
       checkLease: () => membership.checkLease(),
       onFailure: (error) => options.onFailure(error),
     });
@@ -252,6 +262,7 @@ export class BrokerRole {
       lostLeaders: this.#replicaRuntime.streams.lostLeaders,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
+      queueHolds: this.#queueHolds,
       remoteStorage: runtime.objectStore && this.tiering,
       settings: this.#options.settings,
     });
@@ -260,6 +271,7 @@ export class BrokerRole {
     serveForwarded(api, calls, clock);
     calls.handle(brokerMethods.measureDisk, () => Promise.resolve(api.admin.measureDisk()));
     calls.listen();
+    this.#queueHolds.start(calls);
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
     server.sharePort(
       new KafkaListener({

@@ -74,6 +74,13 @@ export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueC
           .map(([share, { position }]) => ({ share, position })),
       ),
   }));
+  calls.handle(brokerMethods.findShares, async ({ shares }) => {
+    const [first] = shares;
+    if (first === undefined) return { shares: [] };
+    return shardOf({ share: first }).read(({ heads }) => ({
+      shares: shares.map((share) => ({ share, position: heads.get(share)?.position })),
+    }));
+  });
   return runtime;
 }
 

@@ -8,7 +8,7 @@
 
 import type { QueueImage } from '../../proto/metadata/image.ts';
 import { retainedBytes } from '../../proto/model/buffer-retention.ts';
-import { deliverAtHeader, redriveHeaders } from '../../proto/model/delivery.ts';
+import { deliverAtHeader, parseDueMs, redriveHeaders } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionRef } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
@@ -288,11 +288,9 @@ function isRedrivenForOther(
   return isCopy && (text(redriveHeaders.group) ?? queue) !== queue;
 }
 
-/** A malformed header means no delay, because the record could never be delivered otherwise. */
 function readDueMs(cursor: RecordCursor): number {
   const header = cursor.headers(maxExaminedHeaders).findLast(({ key }) => key === deliverAtHeader);
-  const text = header?.value?.toString('latin1', 0, 17) ?? '';
-  return /^\d{1,16}$/.test(text) ? Math.min(Number(text), Number.MAX_SAFE_INTEGER) : 0;
+  return parseDueMs(header?.value);
 }
 
 /**

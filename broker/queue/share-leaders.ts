@@ -166,7 +166,7 @@ export class ShareLeaders {
     const report = { queue: queue.name, ...ref, ...dropped };
     this.#options.logger.warn(
       'queue-records-dropped',
-      "Records were deleted before a queue had finished them. Raise the topic's retention, or add workers.",
+      "Records were deleted before a queue had finished them. Raise the topic's retention or queue.retention.extension.ms, or add workers.",
       report,
     );
     this.#options.controller.reportDroppedRecords(report);

@@ -143,6 +143,7 @@ export class CompactionQueue {
         throttle: this.#throttle,
         maxMapBytes: lane.maxMapBytes,
         mayDropTombstones: isFullyReplicated(driver),
+        hold: driver.queueHold,
       });
       if (report === undefined || report.kind === 'nothing-due') return 'finished';
       return this.#record(driver, report);

@@ -23,6 +23,7 @@ import {
 } from '../../proto/records/control-batch.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { epochAt } from '../storage/core/epoch-history.ts';
+import type { QueueHold } from '../storage/core/log-policies.ts';
 import { missesMarker } from '../storage/core/transaction-index.ts';
 import type { LogFailure, PartitionLog } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
@@ -64,6 +65,8 @@ export interface ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicationStreams;
   readonly controller: Omit<ControllerChannel, 'activeChanged' | 'close'>;
+  /** Returns undefined if no queue reads the partition. */
+  readonly queueHold?: ((replica: PartitionDriver) => QueueHold | undefined) | undefined;
   /** Logs a replication event. */
   record(replica: PartitionDriver, event: PartitionEvent): void;
   /**
@@ -427,9 +430,15 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return start;
   }
 
+  /** What retention and compaction must keep for queues. */
+  get queueHold(): QueueHold | undefined {
+    return this.#node.queueHold?.(this);
+  }
+
   /** Applies the topic's retention, which never passes the last stable offset. */
   async applyRetention(): Promise<void> {
-    if ((await this.log.applyRetention()) > this.state.log.start) this.#onLogStartMoved();
+    if ((await this.log.applyRetention(this.queueHold)) > this.state.log.start)
+      this.#onLogStartMoved();
   }
 
   appendReplicated(batches: ReplicatedBatches): boolean {

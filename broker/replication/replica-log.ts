@@ -4,12 +4,14 @@
  *
  * Flush progress from before a truncation is invalid after it, so none is reported during one.
  */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { TransactionMarker } from '../../proto/records/control-batch.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { EpochHistory } from '../storage/core/epoch-history.ts';
+import type { QueueHold } from '../storage/core/log-policies.ts';
 import type { ProducerDescription, ProducerSnapshot } from '../storage/core/producer-state.ts';
 import type { AbortedRanges, OpenTransaction } from '../storage/core/transaction-index.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
@@ -372,8 +374,8 @@ export class ReplicaLog implements LogListener {
   }
 
   /** Applies the topic's retention; resolves to the log start. */
-  applyRetention(): Promise<Offset> {
-    return this.#log.applyRetention(this.#remote?.deletableEnd);
+  applyRetention(hold?: QueueHold): Promise<Offset> {
+    return this.#log.applyRetention(this.#remote?.deletableEnd, hold);
   }
 
   /** Durably marks the log as damaged from this offset on. */

@@ -17,6 +17,7 @@ export interface ReplicaRuntimeOptions {
   readonly logger: Logger;
   readonly streams: ReplicaNode['streams'];
   readonly controller: Omit<ControllerChannel, 'activeChanged'>;
+  readonly queueHold?: ReplicaNode['queueHold'];
   /** Resolves a topic ID for log messages. */
   topicName(topicId: TopicId): string | undefined;
   checkLease(): void;
@@ -32,6 +33,7 @@ export class ReplicaRuntime implements ReplicaNode {
   readonly clock: Clock;
   readonly streams: ReplicaNode['streams'];
   readonly controller: Omit<ControllerChannel, 'activeChanged'>;
+  readonly queueHold: ReplicaNode['queueHold'];
   readonly #options: ReplicaRuntimeOptions;
   /** Rate-limited because one incident can affect thousands of partitions. */
   readonly #eventLogger: RateLimitedLogger;
@@ -43,6 +45,7 @@ export class ReplicaRuntime implements ReplicaNode {
   constructor(options: ReplicaRuntimeOptions) {
     this.#options = options;
     this.clock = options.clock;
+    this.queueHold = options.queueHold;
     this.#eventLogger = new RateLimitedLogger(options.logger, options.clock, {
       windowMs: 1_000,
       burst: 10,

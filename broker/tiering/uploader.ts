@@ -272,7 +272,7 @@ export class Uploader {
       };
       this.#deleteBefore = Math.max(
         this.#deleteBefore,
-        expiredEnd(oldest, this.#settings, partition),
+        expiredEnd(oldest, this.#settings, partition, this.#replica.queueHold),
       );
     } catch (error) {
       this.#tolerateDamage(error);

@@ -330,6 +330,7 @@ export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
     isDiskFull: _disk,
     failedCoordinators: _coordinators,
     failingUploads: _uploads,
+    holdingQueues: _queues,
     ...response
   } = described;
   return {

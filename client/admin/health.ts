@@ -1,6 +1,10 @@
 /** Judges the health of a cluster. Only metadata that the quorum has just confirmed counts. */
 
-import { adminService, type RepairStatus } from '../../proto/generated/highwater/v1/admin.ts';
+import {
+  adminService,
+  type HoldingQueue,
+  type RepairStatus,
+} from '../../proto/generated/highwater/v1/admin.ts';
 import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import type { ClientContext } from '../client-context.ts';
@@ -32,7 +36,7 @@ export interface ClusterHealth {
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
   /** One sentence per problem. Empty if the cluster is healthy. */
   readonly problems: readonly string[];
-  /** Findings that do not affect the status: the state of automatic repair, and empty brokers. */
+  /** Findings that do not affect the status: the state of automatic repair, empty brokers, and queues that delay retention. */
   readonly notes: readonly string[];
   /** The voters and learners. None is marked active if the status is `unknown`. */
   readonly voters: readonly VoterHealth[];
@@ -89,7 +93,11 @@ export async function checkHealth(
     ...cluster.brokers.flatMap(degradationProblems),
     ...votes,
   ];
-  const notes = [...quorum.repairs.map(describeRepair), ...emptyBrokerNotes(cluster)];
+  const notes = [
+    ...quorum.repairs.map(describeRepair),
+    ...emptyBrokerNotes(cluster),
+    ...new Set(brokers.flatMap((broker) => broker.notes ?? [])),
+  ];
   if (outages.length > 0) return { status: 'unavailable', problems, notes, voters, cluster };
   return { status: problems.length > 0 ? 'degraded' : 'healthy', problems, notes, voters, cluster };
 }
@@ -134,7 +142,7 @@ async function brokerProblems(
   { calls }: ClientContext,
   { nodeId, state, address }: BrokerInfo,
   limits: RequestOptions,
-): Promise<{ readonly problems: string[]; readonly outages?: string[] }> {
+): Promise<{ readonly problems: string[]; readonly outages?: string[]; notes?: string[] }> {
   if (!state.startsWith('active')) return { problems: [`Broker ${nodeId} is ${state}.`] };
   const response = await calls
     .call(adminService.describeCluster, {}, limits, () => address)
@@ -152,6 +160,11 @@ async function brokerProblems(
     describeCoordinatorFailure(nodeId, failure),
   );
   return { problems, outages };
+}
+
+function describeHold({ queue, topic, isProgressUnknown }: HoldingQueue): string {
+  const reason = isProgressUnknown ? 'whose progress is unknown' : 'which has not finished them';
+  return `Topic "${topic}" keeps old records for queue "${queue}", ${reason}, until its queue.retention.extension.ms ends. Run "highwater queue describe ${queue}".`;
 }
 
 function degradationProblems({ nodeId, state, degraded, probationMs }: BrokerInfo): string[] {

@@ -2,7 +2,7 @@
 
 import { isDate, isUint8Array } from 'node:util/types';
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
-import { deliverAtHeader } from '../../proto/model/delivery.ts';
+import { deliverAtHeader, parseDueMs } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { describeSizeLimit } from '../../proto/records/produce-check.ts';
@@ -211,6 +211,16 @@ export function encodeDeliveryTime(record: ProducerRecord): ProducerRecord {
     );
   const others = headerPairs(headers).filter(([name]) => name !== deliverAtHeader);
   return { ...rest, headers: [...others, [deliverAtHeader, String(Math.ceil(dueMs))]] };
+}
+
+/** The due time in a valid record's headers, or 0. */
+export function dueMsOf({ headers }: ProducerRecord): number {
+  if (headers === undefined) return 0;
+  const value = isHeaderList(headers)
+    ? headerPairs(headers).findLast(([name]) => name === deliverAtHeader)?.[1]
+    : headers[deliverAtHeader];
+  if (value === undefined || value === null) return 0;
+  return parseDueMs(typeof value === 'string' ? value : Buffer.from(value));
 }
 
 function findHeadersError(headers: RecordHeaders): HighwaterError | undefined {

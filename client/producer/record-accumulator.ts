@@ -28,6 +28,7 @@ import type { OpenBatch, PartitionProducer, PendingBatch } from './partition-pro
 import type { ProducerSettings } from './producer-options.ts';
 import {
   copyRecord,
+  dueMsOf,
   estimateRecordBytes,
   findRecordError,
   type ProducerRecord,
@@ -448,6 +449,12 @@ function canShareBatch(
 function mayBeRefused(record: ProducerRecord, settings: TopicSettings, wallMs: number): boolean {
   if (settings.compacts && isKeyless(record)) return true;
   const { timestamp } = record;
+  const dueMs = dueMsOf(record);
+  if (
+    dueMs > wallMs &&
+    dueMs - Math.min(timestamp ?? wallMs, wallMs) > (settings.maxJobAgeMs ?? Infinity)
+  )
+    return true;
   if (timestamp === undefined || timestamp === -1 || settings.usesLogAppendTime) return false;
   const { maxTimestampAheadMs: aheadMs, maxTimestampBehindMs: behindMs } = settings;
   return (

@@ -78,6 +78,7 @@ export const brokerMethods = defineMethods('forward', {
   writeShare: [22, queue.WriteShareRequest, queue.ShareChanged],
   replaceShare: [23, queue.ReplaceShareRequest, queue.ShareChanged],
   listShares: [24, queue.ListSharesRequest, queue.ListSharesResponse],
+  findShares: [35, queue.FindSharesRequest, queue.ListSharesResponse],
   // To the leader of a share partition. Each creates it if it has no state.
   describeShare: [25, queue.DescribeShareRequest, queue.DescribeShareResponse],
   resetShare: [26, queue.ResetShareRequest, queue.ShareChanged],

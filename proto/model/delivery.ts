@@ -5,6 +5,12 @@ import type { Offset } from './offset.ts';
 /** The header with a record's due time, in epoch milliseconds as decimal text. */
 export const deliverAtHeader = 'highwater.deliver-at';
 
+/** Parses that header. A malformed one gives 0, or no delay, because the record could never be delivered otherwise. */
+export function parseDueMs(value: Buffer | string | null | undefined): number {
+  const text = (typeof value === 'string' ? value : value?.toString('latin1', 0, 17)) ?? '';
+  return /^\d{1,16}$/.test(text) ? Math.min(Number(text), Number.MAX_SAFE_INTEGER) : 0;
+}
+
 /** Begins the names of the headers that say where a dead letter came from, and why. */
 export const deadLetterHeaderPrefix = 'highwater.dead-letter.';
 /** Like `deadLetterHeaderPrefix`, for the headers that Kafka's share groups write. */

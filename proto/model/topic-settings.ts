@@ -60,6 +60,11 @@ const appliedDefinitions = {
     description:
       'Partition size above which the oldest records may be deleted. A negative value means no size limit.',
   },
+  'queue.retention.extension.ms': duration(
+    0,
+    7 * dayMs,
+    'How much longer retention by time and compaction wait for records that a queue has not finished. A job that is delayed beyond retention.ms plus this is refused.',
+  ),
   'segment.bytes': {
     type: { kind: 'integer', min: 4096, max: maxInt32, unit: 'bytes' },
     default: String(128 * MiB),
@@ -235,6 +240,9 @@ export interface TopicSettings {
   readonly retentionMs: number | undefined;
   /** Undefined means no limit. */
   readonly retentionBytes: number | undefined;
+  readonly queueExtensionMs: number;
+  /** The age at which even an unfinished job is deleted. Undefined if there is none. */
+  readonly maxJobAgeMs: number | undefined;
   /** `remote.storage.enable` is set, so the topic is either tiered or, if compacted, backed up. */
   readonly remoteStorage: boolean;
   readonly isTiered: boolean;
@@ -321,8 +329,13 @@ export function readTopicSettings(
   const isTiered = remoteStorage && !compacts;
   const localLimit = (name: RetentionName): number | undefined =>
     limit(isTiered && read(`local.${name}`) !== -2 ? `local.${name}` : name);
+  const retentionMs = limit('retention.ms');
+  const queueExtensionMs = read('queue.retention.extension.ms');
+  const expires = retentionMs !== undefined && read('cleanup.policy').includes('delete');
   return {
-    retentionMs: limit('retention.ms'),
+    retentionMs,
+    queueExtensionMs,
+    maxJobAgeMs: expires ? retentionMs + queueExtensionMs : undefined,
     retentionBytes: limit('retention.bytes'),
     remoteStorage,
     isTiered,

@@ -3,12 +3,13 @@
  * varints, increasing offsets, the declared record count and no trailing bytes. Validating up front
  * means that a consumer gets either all of a batch's records or none.
  */
+import { deliverAtHeader, parseDueMs } from '../model/delivery.ts';
 import { type BatchError, batchError } from './batch-error.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { layout } from './batch-layout.ts';
 import { ByteReader } from './byte-reader.ts';
 import { decompress } from './compression/codecs.ts';
-import { RecordCursor, type RecordSpan } from './record-cursor.ts';
+import { matchesName, RecordCursor, type RecordSpan } from './record-cursor.ts';
 
 /**
  * Returns a cursor over the records of a batch whose checksum `nextBatch` has verified. Codecs
@@ -29,6 +30,8 @@ export interface RecordSummary {
   /** The smallest create time other than -1, which means none. Infinity if there is none. */
   readonly minTimestamp: number;
   readonly hasKeylessRecord: boolean;
+  /** The latest time until which a record is delayed, or 0. */
+  readonly maxDueMs: number;
 }
 
 /** Like `openBatch`, but returns the byte range. `maxBytes` lowers the decompression limit. */
@@ -55,6 +58,7 @@ function walkRecords(
   let maxTimestamp = -1;
   let minTimestamp = Infinity;
   let hasKeylessRecord = false;
+  let maxDueMs = 0;
   for (let index = 0; index < header.recordCount; index++) {
     const length = reader.varint();
     const end = reader.at + length;
@@ -67,7 +71,8 @@ function walkRecords(
     const delta = reader.varint();
     if (!skipNullable(reader)) hasKeylessRecord = true;
     skipNullable(reader);
-    checkHeaders(reader);
+    const dueMs = checkHeaders(reader, bytes);
+    if (dueMs > maxDueMs) maxDueMs = dueMs;
 
     if (reader.error !== undefined) return invalidRecord(index, reader.error);
     if (reader.at !== end) return invalidRecord(index, 'unexpected bytes after the headers');
@@ -83,21 +88,28 @@ function walkRecords(
     reader.end = to;
   }
   return reader.at === to
-    ? { bytes, from, to, maxTimestamp, minTimestamp, hasKeylessRecord }
+    ? { bytes, from, to, maxTimestamp, minTimestamp, hasKeylessRecord, maxDueMs }
     : invalidRecord(header.recordCount, 'unexpected bytes after the last record');
 }
 
-function checkHeaders(reader: ByteReader): void {
+/** Validates a record's headers, and returns the due time that they state, or 0. */
+function checkHeaders(reader: ByteReader, bytes: Buffer): number {
   const count = reader.varint();
   // A header takes at least two bytes, which bounds the untrusted count.
   if (count < 0 || count > (reader.end - reader.at) / 2) {
     reader.fail(`invalid header count ${count}`);
-    return;
+    return 0;
   }
+  let dueMs = 0;
   for (let left = count; left > 0 && reader.error === undefined; left--) {
-    reader.skip(reader.varint());
-    skipNullable(reader);
+    const nameLength = reader.varint();
+    const isDueTime = matchesName(deliverAtHeader, bytes, reader.at, nameLength);
+    reader.skip(nameLength);
+    const valueLength = reader.varint();
+    if (isDueTime) dueMs = parseDueMs(bytes.subarray(reader.at, reader.at + valueLength));
+    if (valueLength !== -1) reader.skip(valueLength);
   }
+  return dueMs;
 }
 
 /** Skips a length-prefixed field. Returns false if it is null, which has a length of -1. */

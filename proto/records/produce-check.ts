@@ -118,7 +118,7 @@ export type TimestampLimits = Partial<
 
 /** Rejects records whose create time is further from the clock than their topic allows. */
 export function checkTimestamps(
-  { minTimestamp, maxTimestamp }: Omit<RecordSummary, 'hasKeylessRecord'>,
+  { minTimestamp, maxTimestamp }: Pick<RecordSummary, 'minTimestamp' | 'maxTimestamp'>,
   {
     maxTimestampAheadMs = limits.maxTimestampAheadMs,
     maxTimestampBehindMs = Infinity,
@@ -145,6 +145,23 @@ function timestampError(timestamp: number, nowMs: number, limit: string): BatchE
   return batchError(
     'INVALID_TIMESTAMP',
     `timestamp ${timestamp} is ${distance} this broker's clock, but the topic has ${limit}; check the producer's and the broker's clocks`,
+  );
+}
+
+/** Rejects a job that retention would delete before it is due. A batch ages from its newest record. */
+export function checkDelay(
+  { maxDueMs, maxTimestamp }: Pick<RecordSummary, 'maxDueMs' | 'maxTimestamp'>,
+  {
+    maxJobAgeMs = Infinity,
+    usesLogAppendTime,
+  }: Partial<Pick<TopicSettings, 'maxJobAgeMs' | 'usesLogAppendTime'>>,
+  nowMs: number,
+): BatchError | undefined {
+  const delayMs = maxDueMs - (usesLogAppendTime || maxTimestamp < 0 ? nowMs : maxTimestamp);
+  if (maxDueMs <= nowMs || delayMs <= maxJobAgeMs) return undefined;
+  return batchError(
+    'INVALID_RECORD',
+    `a job is due ${Math.ceil(delayMs)} ms after its timestamp, but the topic keeps jobs for at most ${maxJobAgeMs} ms; shorten the delay, or raise the topic's retention.ms or queue.retention.extension.ms`,
   );
 }
 

@@ -168,7 +168,8 @@ class HeaderNameCache {
   }
 }
 
-function matchesName(name: string, bytes: Buffer, at: number, length: number): boolean {
+/** Whether the bytes spell an ASCII name. */
+export function matchesName(name: string, bytes: Buffer, at: number, length: number): boolean {
   if (name.length !== length) return false;
   for (let index = 0; index < length; index++) {
     if (name.charCodeAt(index) !== bytes[at + index]) return false;

@@ -33,6 +33,7 @@ import {
   type AnyCoordinator,
   type UnreadableReport,
 } from '../../coordinator/runtime/coordinator-runtime.ts';
+import type { QueueHolds } from '../../queue/queue-holds.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
@@ -71,6 +72,7 @@ export interface AdminApiOptions {
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
   readonly coordinators: readonly AnyCoordinator[];
+  readonly queueHolds?: Pick<QueueHolds, 'holdingQueues'>;
   /** Undefined if the node has no bucket. */
   readonly remoteStorage?: { markBucket(): Promise<void> } | undefined;
 }
@@ -83,6 +85,8 @@ export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings
 }
 
 type Permission = readonly [Operation, Resource];
+
+const maxHoldingQueues = 20;
 
 const alterCluster = (): Permission => ['alter', { kind: 'cluster' }];
 
@@ -339,8 +343,15 @@ export class AdminApi {
 
   describeCluster(context: RequestContext): ClusterDescription {
     this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
-    const { metadata, storage } = this.#options;
+    const { admission, metadata, storage, queueHolds } = this.#options;
     const local = storage();
+    const holdingQueues = (queueHolds?.holdingQueues() ?? [])
+      .filter(
+        ({ queue, topic }) =>
+          admission.allows(context, 'describe', { kind: 'group', name: queue }) &&
+          admission.maySeeTopic(context, topic),
+      )
+      .slice(0, maxHoldingQueues);
     return {
       ...describeCluster(
         metadata,
@@ -349,6 +360,7 @@ export class AdminApi {
       ),
       failedCoordinators: this.#options.coordinators.flatMap((each) => each.failures()),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
+      holdingQueues,
     };
   }
 

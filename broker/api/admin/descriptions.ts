@@ -36,6 +36,7 @@ import {
 } from '../../../proto/model/topic-defaults.ts';
 import { kafkaTopicSettings } from '../../../proto/model/topic-settings.ts';
 import type { MetadataSource, PartitionImage } from '../../cluster/metadata-source.ts';
+import type { HoldingQueue } from '../../queue/queue-holds.ts';
 import {
   type MeasurementDeadline,
   measureLagBytes,
@@ -64,6 +65,7 @@ export interface ClusterDescription {
   readonly failingUploads?: number | undefined;
   /** The coordinators that the responding broker cannot load. */
   readonly failedCoordinators: readonly CoordinatorFailure[];
+  readonly holdingQueues: readonly HoldingQueue[];
 }
 
 interface BrokerDescription
@@ -147,6 +149,7 @@ export function describeCluster(
     underMinIsrPartitions,
     colocatedPartitions,
     isDiskFull,
+    holdingQueues: [],
   };
 }
 

@@ -9,6 +9,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { BatchError } from '../../../proto/records/batch-error.ts';
 import { type BatchHeader, stampTimestamp } from '../../../proto/records/batch-header.ts';
 import {
+  checkDelay,
   checkProducedBatch,
   checksumMismatch,
   checkTimestamps,
@@ -56,6 +57,7 @@ export function acceptRecords(
   }
   const error =
     (topic.usesLogAppendTime ? undefined : checkTimestamps(inspection, topic, nowMs)) ??
+    checkDelay(inspection, topic, nowMs) ??
     (topic.compacts && inspection.hasKeylessRecord ? missingKeyError(topic.name) : undefined);
   if (error !== undefined && isCertainlyNew(replica, header)) return error;
   if (topic.usesLogAppendTime) return stampTimestamp(bytes, header, Math.floor(nowMs), true);

@@ -17,6 +17,7 @@ import {
   planCompaction,
   retentionPeriod,
 } from '../core/compaction-policy.ts';
+import type { QueueHold } from '../core/log-policies.ts';
 import { unpackProducers } from '../core/packed-producers.ts';
 import { ProducerState } from '../core/producer-state.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
@@ -43,6 +44,7 @@ export interface CompactionRequest {
   readonly maxMapBytes: number;
   /** True if every replica has the tombstones and markers below the current high watermark. */
   readonly mayDropTombstones: boolean;
+  readonly hold?: QueueHold | undefined;
 }
 
 export interface CompactionReport {
@@ -264,6 +266,8 @@ class Compaction {
         flushedTo: log.recoveryPoint.segmentBase,
         cleanedTo,
         nextHorizonMs,
+        // People rely on max.compaction.lag.ms to erase data, so no queue may delay it.
+        hold: isOverdue ? undefined : this.#request.hold,
         ignoresDirtyRatio: isOverdue || this.#progress.unfinished.has(log),
         mayDropTombstones: this.#request.mayDropTombstones,
         nowMs,

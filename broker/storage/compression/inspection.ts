@@ -61,6 +61,7 @@ export function inspectBatch(job: InspectionJob, maxBytes?: number): Inspection 
     maxTimestamp: span.maxTimestamp,
     minTimestamp: span.minTimestamp,
     hasKeylessRecord: span.hasKeylessRecord,
+    maxDueMs: span.maxDueMs,
     uncompressedBytes: span.to - span.from,
     found: job.find && findRecord(new RecordCursor(job.header, span), job.find),
     records: job.keepsRecords ? span.bytes.subarray(span.from, span.to) : noRecords,

@@ -5,6 +5,8 @@
  * never reaches them. Below `cleanedTo` each key occurs once. The rest of the log is dirty.
  */
 
+import { extensionFor, type QueueHold } from './log-policies.ts';
+
 /** Settings of a compacted topic. */
 export interface CompactionSettings {
   /** The fraction of dirty bytes, from 0 to 1, at which a pass becomes due. */
@@ -35,6 +37,7 @@ export interface CompactionInput {
   /** Segments that end at or below it are flushed in place. */
   readonly flushedTo: number;
   readonly cleanedTo: number;
+  readonly hold?: QueueHold | undefined;
   /** The earliest time at which a tombstone can be dropped, or -1. */
   readonly nextHorizonMs: number;
   /** A record is older than `maxLagMs`, or the last pass ran out of memory for keys. */
@@ -62,7 +65,7 @@ export function planCompaction(
     const isDirty = segment.endOffset > input.cleanedTo;
     // Without a minimum lag, a timestamp in the future must not hold back the rest of the log.
     const ageMs = Math.max(0, input.nowMs - segment.largestTimestamp);
-    if (isDirty && ageMs < settings.minLagMs) break;
+    if (isDirty && ageMs < settings.minLagMs + extensionFor(input.hold, segment.endOffset)) break;
     last = segment;
     if (isDirty) dirtyBytes += segment.bytes;
     else cleanBytes += segment.bytes;

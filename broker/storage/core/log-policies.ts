@@ -62,7 +62,20 @@ export interface RetainedSegment {
   readonly largestTimestamp: number;
 }
 
+/** The records of a partition that a queue may not have finished. */
+export interface QueueHold {
+  /** Every queue has finished the records below this offset. */
+  readonly from: number;
+  readonly extensionMs: number;
+}
+
+/** How much longer than usual the records below `endOffset` must be kept for a queue (S81). */
+export function extensionFor(hold: QueueHold | undefined, endOffset: number): number {
+  return hold !== undefined && endOffset > hold.from ? hold.extensionMs : 0;
+}
+
 export interface RetentionInput {
+  readonly hold?: QueueHold | undefined;
   /** Oldest first, ending with the active segment. */
   readonly segments: readonly RetainedSegment[];
   /** Lowered to the last stable offset while a transaction is unfinished. */
@@ -98,8 +111,8 @@ export function retentionStart(settings: RetentionSettings, input: RetentionInpu
   for (const [index, segment] of input.segments.entries()) {
     if (segment.endOffset > input.highWatermark || segment.bytes === 0) break;
     const isActive = index === input.segments.length - 1;
-    const tooOld =
-      settings.retentionMs >= 0 && input.nowMs - segment.largestTimestamp > settings.retentionMs;
+    const maxAgeMs = settings.retentionMs + extensionFor(input.hold, segment.endOffset);
+    const tooOld = settings.retentionMs >= 0 && input.nowMs - segment.largestTimestamp > maxAgeMs;
     const overSize =
       !isActive && settings.retentionBytes >= 0 && total - segment.bytes >= settings.retentionBytes;
     // `deleteRecords` may have moved the log start offset past this segment.

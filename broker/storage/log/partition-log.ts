@@ -30,7 +30,7 @@ import {
   trimEpochs,
   truncateEpochs,
 } from '../core/epoch-history.ts';
-import { retentionStart } from '../core/log-policies.ts';
+import { type QueueHold, retentionStart } from '../core/log-policies.ts';
 import { noProducers } from '../core/packed-producers.ts';
 import {
   type ProducerBatch,
@@ -772,13 +772,15 @@ export class PartitionLog {
    * Deletes expired segments below the last stable offset and, in a tiered log, below `uploadedEnd`.
    * Returns the log start offset.
    */
-  applyRetention(uploadedEnd = 0): Promise<Offset> {
+  applyRetention(uploadedEnd = 0, hold?: QueueHold): Promise<Offset> {
     return this.runOperation(async () => {
       const { fs } = this.#context;
       const nowMs = this.#context.expiryTime();
       const config = this.#config;
       const segments = await this.#loadForRead();
       const start = retentionStart(config, {
+        // A queue can read a tiered log's records from the bucket.
+        hold: config.isTiered ? undefined : hold,
         segments: await describeForRetention(fs, segments, config.retentionMs, nowMs),
         highWatermark: Math.min(
           this.transactions.lastStableOffset ?? this.logStartOffset,

@@ -7,6 +7,7 @@ import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { TopicSettings } from '../../../proto/model/topic-settings.ts';
 import { type EpochHistory, epochAt } from '../../storage/core/epoch-history.ts';
+import { extensionFor, type QueueHold } from '../../storage/core/log-policies.ts';
 
 export interface UploadInput {
   readonly localStart: Offset;
@@ -76,13 +77,15 @@ export function expiredEnd(
     retentionBytes = Infinity,
   }: Pick<TopicSettings, 'retentionMs' | 'retentionBytes'>,
   { totalBytes, nowMs }: { readonly totalBytes: number; readonly nowMs: number },
+  hold?: QueueHold,
 ): number {
   let end = 0;
   let remainingBytes = totalBytes;
   for (const { endOffset, bytes, maxTimestamp, uploadedAtMs } of oldest) {
     remainingBytes -= bytes;
     const ageMs = nowMs - (maxTimestamp < 0 ? uploadedAtMs : maxTimestamp);
-    if (ageMs <= retentionMs && remainingBytes < retentionBytes) break;
+    const maxAgeMs = retentionMs + extensionFor(hold, endOffset);
+    if (ageMs <= maxAgeMs && remainingBytes < retentionBytes) break;
     end = endOffset;
   }
   return end;

@@ -1,11 +1,12 @@
 /** Queues whose jobs are in a failing bucket, or in a topic that is recreated, expires or is compacted. */
-import { deepStrictEqual, ok } from 'node:assert';
+import { deepStrictEqual, match, ok } from 'node:assert';
 import type { ProducerRecord, QueueConfig } from '../../../client/index.ts';
+import { queuesTopic } from '../../../proto/metadata/topic-name.ts';
 import { promptResponse } from '../../support/runtime/memory-bucket.ts';
 import { connectClient, createCluster } from './setup.ts';
 
 const jobs = { topic: 'jobs', partition: 0 };
-const tiered = {
+export const tiered = {
   'remote.storage.enable': 'true',
   'remote.upload.interval.ms': '100',
   'local.retention.ms': '0',
@@ -18,7 +19,7 @@ export async function startJobs(
 ) {
   const { world, cluster } = createCluster(['broker,controller', 'broker'], {
     heartbeatMs: 250,
-    settings: { 'retention-check-ms': '300' },
+    settings: { 'retention-check-ms': '300', 'cleaner-check-ms': '300' },
     coordinators: { partitions: 1, segmentBytes: 65_536 },
     tiering: { tickMs: 100 },
   });
@@ -81,4 +82,82 @@ export async function expectRecreatedTopicIsReadInFull(): Promise<void> {
   await run(admin.alterQueue('mail', { attempts: 2 }));
   work();
   await until('the first job runs (S32)', () => done.includes('first'));
+}
+
+/** The job must be left on the follower too, which takes over. It expires once it is finished. */
+export async function expectDelayedJobOutlivesRetention(place: 'disk' | 'bucket'): Promise<void> {
+  const { time, admin, run, done, replicas, after, send, work, until } = await startJobs({
+    'retention.ms': '500',
+    ...(place === 'bucket' ? tiered : {}),
+  });
+  await send('late', { deliverAt: after(3_000) });
+  await time.advance(2_500);
+  match(
+    (await run(admin.health())).notes.join(),
+    /"jobs" keeps old records for queue "mail", which has not/,
+  );
+  await run(admin.electLeader(jobs, { leader: 1 }));
+  work();
+  await until('the job runs (S81)', () => done.includes('late'));
+  await until('it expires', () => replicas().every(({ logStartOffset }) => logStartOffset === 1));
+  deepStrictEqual((await run(admin.health())).notes, []);
+}
+
+export async function expectUnknownProgressHolds(): Promise<void> {
+  const { time, cluster, admin, run, replicas, send } = await startJobs({
+    'retention.ms': '500',
+    'min.insync.replicas': '1',
+  });
+  await send('waiting');
+  // `__queues` is left below its min ISR.
+  await run(admin.electLeader({ topic: queuesTopic, partition: 0 }, { leader: 2 }));
+  cluster.node(2)?.kill();
+  await time.advance(8_000);
+  match((await run(admin.health())).notes.join(), /queue "mail", whose progress is unknown/);
+  deepStrictEqual(
+    replicas().map(({ logStartOffset }) => logStartOffset),
+    [0],
+    'S81 the job has expired',
+  );
+}
+
+export async function expectSlowestQueueHolds(): Promise<void> {
+  const { time, admin, run, done, replicas, send, work, until } = await startJobs({
+    'retention.ms': '500',
+  });
+  await run(admin.createQueue({ name: 'idle', topics: ['jobs'] }));
+  work();
+  await send('job');
+  await time.advance(2_000);
+  deepStrictEqual([done, replicas()[0]?.logStartOffset], [['job'], 0], 'S81 the job has expired');
+  await run(admin.deleteQueue('idle'));
+  await until('it expires with the idle queue', () => replicas()[0]?.logStartOffset === 1);
+}
+
+export async function expectLongDelayIsRefusedAlone(): Promise<void> {
+  const { client, run, after } = await startJobs({
+    'retention.ms': '1000',
+    'queue.retention.extension.ms': '2000',
+  });
+  const producer = client.producer();
+  const outcomes = [2_900, 3_100, 0].map((ms) =>
+    producer.send({ ...jobs, value: 'job', deliverAt: after(ms) }).then(() => 'accepted', String),
+  );
+  match((await run(Promise.all(outcomes))).join('|'), /^accepted\|.*at most 3000 ms.*\|accepted$/);
+}
+
+export async function expectCompactionWaits(): Promise<void> {
+  const { world, time, done, send, work, until } = await startJobs({
+    'cleanup.policy': 'compact',
+    'segment.ms': '100',
+  });
+  for (const value of ['a', 'b', 'c']) {
+    await send(value, { key: 'same' });
+    await time.advance(300);
+  }
+  await time.advance(1_000);
+  ok(!world.reached.has('log-compacted'), 'S81 unfinished jobs were compacted');
+  work();
+  await until('compaction resumes', () => world.reached.has('log-compacted'));
+  deepStrictEqual(done, ['a', 'b', 'c']);
 }

@@ -997,6 +997,8 @@ export interface DescribeClusterResponse {
   readonly failingUploads?: number | undefined;
   /** Partitions with two replicas on one machine, because a broker has changed its machine. */
   readonly colocatedPartitions: number;
+  /** Some of the queues for which the responding broker delays retention or compaction. */
+  readonly holdingQueues: readonly HoldingQueue[];
 }
 
 export const DescribeClusterResponse = {
@@ -1016,6 +1018,7 @@ export const DescribeClusterResponse = {
     for (const item of message.failedCoordinators) CoordinatorFailure.write(item, writer.uint32(106).fork()).ldelim();
     if (message.failingUploads !== undefined) writer.uint32(184).uint32(message.failingUploads);
     if (message.colocatedPartitions !== 0) writer.uint32(232).uint32(message.colocatedPartitions);
+    for (const item of message.holdingQueues) HoldingQueue.write(item, writer.uint32(322).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeClusterResponse): readonly Uint8Array[] {
@@ -1037,6 +1040,7 @@ export const DescribeClusterResponse = {
     const failedCoordinators_: CoordinatorFailure[] = [];
     let failingUploads_: number | undefined = undefined;
     let colocatedPartitions_: number = 0;
+    const holdingQueues_: HoldingQueue[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1055,14 +1059,53 @@ export const DescribeClusterResponse = {
         case 106: checkListLimit(failedCoordinators_.length, 'failed_coordinators'); failedCoordinators_.push(CoordinatorFailure.read(reader, beginNested(reader))); break;
         case 184: failingUploads_ = reader.uint32(); break;
         case 232: colocatedPartitions_ = reader.uint32(); break;
+        case 322: checkListLimit(holdingQueues_.length, 'holding_queues'); holdingQueues_.push(HoldingQueue.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_, holdingQueues: holdingQueues_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return decodeMessage('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
+  },
+};
+
+export interface HoldingQueue {
+  readonly queue: string;
+  readonly topic: string;
+  /** The queue's coordinator does not respond, so all records count as unfinished. */
+  readonly isProgressUnknown: boolean;
+}
+
+export const HoldingQueue = {
+  write(message: HoldingQueue, writer: Writer): Writer {
+    if (message.queue.length > 0) writer.uint32(10).string(message.queue);
+    if (message.topic.length > 0) writer.uint32(18).string(message.topic);
+    if (message.isProgressUnknown) writer.uint32(24).bool(message.isProgressUnknown);
+    return writer;
+  },
+  encode(message: HoldingQueue): readonly Uint8Array[] {
+    return [HoldingQueue.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): HoldingQueue {
+    let queue_: string = '';
+    let topic_: string = '';
+    let isProgressUnknown_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: queue_ = countValue(readName(reader, 'queue')); break;
+        case 18: topic_ = countValue(readName(reader, 'topic')); break;
+        case 24: isProgressUnknown_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { queue: queue_, topic: topic_, isProgressUnknown: isProgressUnknown_ };
+  },
+  decode(bytes: Uint8Array): HoldingQueue {
+    return decodeMessage('HoldingQueue', bytes, (reader) => HoldingQueue.read(reader, reader.len));
   },
 };
 

@@ -1244,7 +1244,7 @@ export const QueueChanged = {
             else if (inner === 18) value = countValue(reader.string());
             else reader.skipType(inner & 7, 0, inner >>> 3);
           }
-          checkEnd(reader, stop); topicIds_.set(countLongName(key), value ?? ''); break;
+          checkEnd(reader, stop); topicIds_.set(key, value ?? ''); break;
         }
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }

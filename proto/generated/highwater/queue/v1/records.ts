@@ -639,6 +639,36 @@ export const ShareListing = {
   },
 };
 
+/** Asks for the positions of share partitions that one partition of `__queues` stores. */
+export interface FindSharesRequest {
+  readonly shares: readonly string[];
+}
+
+export const FindSharesRequest = {
+  write(message: FindSharesRequest, writer: Writer): Writer {
+    for (const item of message.shares) writer.uint32(10).string(item);
+    return writer;
+  },
+  encode(message: FindSharesRequest): readonly Uint8Array[] {
+    return [FindSharesRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): FindSharesRequest {
+    const shares_: string[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(shares_.length, 'shares', 1000); shares_.push(countValue(reader.string())); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { shares: shares_ };
+  },
+  decode(bytes: Uint8Array): FindSharesRequest {
+    return decodeMessage('FindSharesRequest', bytes, (reader) => FindSharesRequest.read(reader, reader.len));
+  },
+};
+
 export interface DescribeShareRequest {
   readonly share: string;
   /** The leader first waits for its metadata to reach this revision. */

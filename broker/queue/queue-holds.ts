@@ -1,0 +1,184 @@
+/**
+ * Tells retention and compaction which records of this broker's replicas a queue may still need.
+ *
+ * Every broker polls the queues' coordinators itself, because a follower with a full disk hears nothing
+ * from its leader. A stored start offset rises only over finished records, so an old one is safe
+ * unless an operator has just moved the queue back. An unknown one counts as 0.
+ */
+
+import { brokerMethods } from '../../proto/link/methods.ts';
+import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { groupBy } from '../../proto/model/group-by.ts';
+import type { TopicIdPartition } from '../../proto/model/ids.ts';
+import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import { coordinatorPartition, type MetadataSource } from '../cluster/metadata-source.ts';
+import type { QueueHold } from '../storage/core/log-policies.ts';
+import { shareKey } from './core/share-store.ts';
+import type { ShareLeader } from './share-leader.ts';
+import { queueCallTimeoutMs } from './share-session.ts';
+
+interface QueueHoldsOptions {
+  readonly clock: Clock;
+  readonly metadata: MetadataSource;
+  readonly retentionCheckMs: number;
+  replicas(): Iterable<TopicIdPartition>;
+  shareLeaders(): readonly ShareLeader[];
+}
+
+/** A queue for which a topic keeps records longer than its settings ask. */
+export interface HoldingQueue {
+  readonly queue: string;
+  readonly topic: string;
+  readonly isProgressUnknown: boolean;
+}
+
+interface HostedShare {
+  readonly key: string;
+  readonly queue: QueueImage;
+  readonly topic: string;
+}
+
+const maxPollIntervalMs = 10_000;
+const sharesPerCall = 1_000;
+/** Any backlog delays compaction a little, which is not worth reporting. */
+const reportedCompactionDelayMs = 3_600_000;
+
+export class QueueHolds {
+  readonly #options: QueueHoldsOptions;
+  readonly #queuesByTopic = new WeakMap<MetadataImage['queues'], Map<string, QueueImage[]>>();
+  /** The result of the last poll: start offsets by share key, and the shares that got no response. */
+  #progress = { starts: new Map<string, number>(), unreachable: [] as HostedShare[] };
+
+  constructor(options: QueueHoldsOptions) {
+    this.#options = options;
+  }
+
+  /** Polls for as long as the broker runs and the cluster has queues. */
+  start(calls: BrokerCalls): void {
+    const { clock, metadata, retentionCheckMs } = this.#options;
+    let isPolling = false;
+    const schedule = (): void => {
+      if (metadata.isClosed) timer.cancel();
+      else if (!isPolling && metadata.image.queues.size > 0)
+        timer.arm(clock.now() + Math.min(retentionCheckMs, maxPollIntervalMs));
+    };
+    const timer = new DeadlineTimer(clock, () => {
+      isPolling = true;
+      void this.#poll(calls).finally(() => {
+        isPolling = false;
+        schedule();
+      });
+    });
+    metadata.watch(schedule);
+    schedule();
+  }
+
+  /** Returns undefined if no queue lists the partition's topic. */
+  holdOn(partition: TopicIdPartition): QueueHold | undefined {
+    const topic = this.#options.metadata.image.topics.get(partition.topicId);
+    const starts = this.#sharesOf(partition).map(({ key }) => this.#progress.starts.get(key) ?? 0);
+    if (topic === undefined || starts.length === 0) return undefined;
+    return { from: Math.min(...starts), extensionMs: topic.settings.queueExtensionMs };
+  }
+
+  /** Lists, for the cluster's health, the queues with overdue records on this leader or with unknown progress. */
+  holdingQueues(): HoldingQueue[] {
+    const { clock, metadata } = this.#options;
+    const found = new Map<string, HoldingQueue>();
+    const add = ({ name: queue }: QueueImage, topic: string, isProgressUnknown: boolean): void => {
+      if (metadata.image.queues.get(queue)?.settings.topics.includes(topic))
+        found.set(`${topic}/${queue}`, { queue, topic, isProgressUnknown });
+    };
+    for (const { queue, topic } of this.#progress.unreachable) add(queue, topic, true);
+    for (const leader of this.#options.shareLeaders()) {
+      const topic = metadata.image.topics.get(leader.id.topicId);
+      const ageMs = clock.wall() - (leader.stats()?.oldestTimestampMs ?? Infinity);
+      if (topic !== undefined && isHeldAtAge(topic.settings, ageMs))
+        add(leader.queue, topic.name, false);
+    }
+    return [...found.values()];
+  }
+
+  async #poll(calls: BrokerCalls): Promise<void> {
+    const stateTopic = topicNamed(this.#options.metadata.image, queuesTopic);
+    if (stateTopic === undefined) return;
+    const starts = new Map<string, number>();
+    const unreachable: HostedShare[] = [];
+    const byShard = groupBy(await this.#hostedShares(), ({ queue }) =>
+      coordinatorPartition(queue.queueId, stateTopic),
+    );
+    const polls = Array.from(byShard, async ([partition, rest]) => {
+      while (rest.length > 0) {
+        const page = rest.splice(0, sharesPerCall);
+        const response = await calls
+          .toLeader(
+            { topicId: stateTopic.topicId, partition },
+            brokerMethods.findShares,
+            { shares: page.map(({ key }) => key) },
+            { timeoutMs: queueCallTimeoutMs },
+          )
+          .catch(() => undefined);
+        if (response === undefined) unreachable.push(...page);
+        for (const { share, position } of response?.shares ?? [])
+          if (position !== undefined) starts.set(share, position.startOffset);
+      }
+    });
+    await Promise.all(polls);
+    this.#progress = { starts, unreachable };
+  }
+
+  async #hostedShares(): Promise<HostedShare[]> {
+    const slice = new TimeSlice(this.#options.clock, { maxItems: sharesPerCall });
+    const shares: HostedShare[] = [];
+    for (const replica of this.#options.replicas()) {
+      const added = this.#sharesOf(replica);
+      shares.push(...added);
+      slice.spend(1 + added.length);
+      if (slice.isExhausted) await slice.yield();
+    }
+    return shares;
+  }
+
+  #sharesOf({ topicId, partition }: TopicIdPartition): HostedShare[] {
+    const { topics, queues } = this.#options.metadata.image;
+    const topic = topics.get(topicId);
+    if (topic === undefined || topic.settings.queueExtensionMs === 0) return [];
+    const byTopic = this.#queuesByTopic.get(queues) ?? indexByTopic(queues.values());
+    this.#queuesByTopic.set(queues, byTopic);
+    return (byTopic.get(topic.name) ?? []).map((queue) => ({
+      key: shareKey({ queueId: queue.queueId, topicId, partition }),
+      queue,
+      topic: topic.name,
+    }));
+  }
+}
+
+function indexByTopic(queues: Iterable<QueueImage>): Map<string, QueueImage[]> {
+  const byTopic = new Map<string, QueueImage[]>();
+  for (const queue of queues)
+    for (const topic of queue.settings.topics) {
+      if (!byTopic.has(topic)) byTopic.set(topic, []);
+      byTopic.get(topic)?.push(queue);
+    }
+  return byTopic;
+}
+
+/** Whether an unfinished record of this age delays retention or compaction. */
+function isHeldAtAge(settings: TopicSettings, ageMs: number): boolean {
+  const {
+    deletes,
+    compacts,
+    retentionMs = Infinity,
+    minCompactionLagMs,
+    queueExtensionMs,
+  } = settings;
+  if (queueExtensionMs === 0) return false;
+  const compactionDelayMs = ageMs - minCompactionLagMs;
+  return (
+    (deletes && ageMs > retentionMs) || (compacts && compactionDelayMs > reportedCompactionDelayMs)
+  );
+}
