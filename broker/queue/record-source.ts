@@ -159,7 +159,11 @@ export class RecordSource {
    * Finds the records at ascending offsets. Stops before it exceeds `maxBytes`, unless with the first.
    */
   async select(offsets: readonly Offset[], maxBytes: number): Promise<RecordSelection> {
-    const { selected, found, missing }: Omit<RecordSelection, 'unavailable'> = { selected: [], found: [], missing: [] };
+    const { selected, found, missing }: Omit<RecordSelection, 'unavailable'> = {
+      selected: [],
+      found: [],
+      missing: [],
+    };
     let chunk: Chunk | undefined;
     let batch: IndexedBatch | undefined;
     let bytes = 0;

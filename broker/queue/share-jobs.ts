@@ -38,7 +38,10 @@ export async function listJobs(
   const offsets = records.slice(0, limit).map((record) => record.offset);
   // A worker can still hold a record that retention has deleted.
   const readable = offsets.filter((at) => at >= leader.readable.start);
-  const { selected, found, missing, unavailable } = await leader.source.select(readable, jobPageLimits.maxBytes);
+  const { selected, found, missing, unavailable } = await leader.source.select(
+    readable,
+    jobPageLimits.maxBytes,
+  );
   const contents = new Map(
     selected.flatMap(({ batch, indexes }) =>
       indexes.map((index) => {
@@ -47,7 +50,8 @@ export async function listJobs(
       }),
     ),
   );
-  const count = offsets.length - readable.length + found.length + missing.length + unavailable.length;
+  const count =
+    offsets.length - readable.length + found.length + missing.length + unavailable.length;
   return {
     jobs: records
       .slice(0, count)

@@ -33,6 +33,7 @@ import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Controls from '../sim/scenarios/queue-controls.ts';
+import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
 import type * as Unreadable from '../sim/scenarios/unreadable-state.ts';
@@ -232,6 +233,16 @@ export const harnesses: readonly Harness[] = [
       for (const run of Object.values(module.sequenceScenarios)) await run();
     }),
   },
+  scenarioHarness<typeof QueueStorage>('queue-storage', 'test/sim/scenarios/queue-storage.ts', [
+    (module) => module.expectLocalJobsRunInOutage(8_000),
+    (module) => module.expectRecreatedTopicIsReadInFull(),
+    (module) => module.expectDelayedJobOutlivesRetention('disk'),
+    (module) => module.expectDelayedJobOutlivesRetention('bucket'),
+    (module) => module.expectUnknownProgressHolds(),
+    (module) => module.expectSlowestQueueHolds(),
+    (module) => module.expectLongDelayIsRefusedAlone(),
+    (module) => module.expectCompactionWaits(),
+  ]),
   {
     name: 'group-migration',
     areas: ['group-migration'],
@@ -334,6 +345,15 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectRouteStops('write topic dead', 'grant'),
     (module) => module.expectSeparateRequestIds(),
   ]),
+  {
+    name: 'tiered-queue-simulator',
+    areas: ['queue-storage'],
+    load: loader<typeof ClusterSim>('test/sim/cluster/simulate.ts', async (module, seed) =>
+      assertNoViolation(
+        await module.simulateCluster(seed, { variants: ['transactions', 'queues', 'tiered'] }),
+      ),
+    ),
+  },
   {
     name: 'acl-simulator',
     areas: ['access'],

@@ -17,6 +17,7 @@ import { lockMutants } from './patches/lock.ts';
 import { placementMutants } from './patches/placement.ts';
 import { producerMutants } from './patches/producer.ts';
 import { queueMutants } from './patches/queue.ts';
+import { queueStorageMutants } from './patches/queue-storage.ts';
 import { raftMutants } from './patches/raft.ts';
 import { raftStoreMutants } from './patches/raft-store.ts';
 import { readinessMutants } from './patches/readiness.ts';
@@ -46,6 +47,7 @@ export const mutants: readonly Mutant[] = [
   ...lockMutants,
   ...formatMutants,
   ...queueMutants,
+  ...queueStorageMutants,
   ...producerMutants,
   ...storageMutants,
   ...tieringMutants,

@@ -1,4 +1,4 @@
-/** Checks what the workers of a queue observed in one partition against S31 to S33. */
+/** Checks what the workers of a queue observed in one partition against S31 to S33 and S81. */
 import { Violation, type World } from '../world.ts';
 
 /** A job's value. */
@@ -7,6 +7,7 @@ export interface JobSpec {
   /** Set only if the queue orders by key. */
   readonly key?: string | undefined;
   readonly dueMs: number;
+  readonly isTransactional?: boolean;
   readonly isAborted?: boolean;
 }
 
@@ -33,6 +34,9 @@ interface JobHistory {
 export class QueueHistory {
   readonly #world: World;
   readonly #jobs = new Map<number, JobHistory>();
+  /** When retention first removed each offset from a replica or the bucket. */
+  readonly #expiredAtMs = new Map<number, number>();
+  #expiredEnd = 0;
 
   constructor(world: World) {
     this.#world = world;
@@ -40,6 +44,15 @@ export class QueueHistory {
 
   onProduced(offset: number, spec: JobSpec): void {
     this.#job(offset, spec);
+  }
+
+  /** A replica no longer has these offsets, although nobody has asked to delete them. */
+  onExpired(from: number, end: number): void {
+    for (let at = Math.max(from, this.#expiredEnd); at < end; at++) {
+      this.#expiredAtMs.set(at, this.#world.time.now());
+      this.#expiredEnd = end;
+      this.#world.reach('job expired');
+    }
   }
 
   /** `latestWallMs` is the latest time that any broker's clock has shown. */
@@ -51,6 +64,8 @@ export class QueueHistory {
       this.#world.fail(rule, `offset ${offset} was delivered ${how}`);
     if (spec.isAborted) fail('S28', 'although its transaction aborted');
     if (job.confirmedAtMs < askedAtMs) fail('S31', 'after its acknowledgement was confirmed');
+    if ((this.#expiredAtMs.get(offset) ?? Infinity) < askedAtMs)
+      fail('S81', 'after it had expired on a replica');
     if (spec.dueMs > latestWallMs) fail('S33', `${spec.dueMs - latestWallMs} ms early`);
     if (
       leader !== undefined &&
@@ -89,11 +104,12 @@ export class QueueHistory {
           'S33',
           `offset ${offset} was delivered before the previous record of its key was finished`,
         );
-      if (deadIds.has(spec.id) || offset < droppedBelow) continue;
+      const hasExpired = this.#expiredAtMs.has(offset);
+      if (deadIds.has(spec.id) || (offset < droppedBelow && !hasExpired)) continue;
       const acceptances = deliveries.flatMap(({ acceptedAtMs }) => acceptedAtMs ?? []);
       if (acceptances.length === 0)
         throw new Violation(
-          'S32',
+          hasExpired ? 'S32 or S81' : 'S32',
           `offset ${offset} was not accepted, dead-lettered or reported as dropped`,
         );
       if (spec.key !== undefined) keyFreeAtMs.set(spec.key, Math.min(...acceptances));

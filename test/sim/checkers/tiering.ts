@@ -12,6 +12,7 @@ import { partitionNumber, type TopicIdPartition, topicId } from '../../../proto/
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
+import { queueTopics } from '../cluster/variants/queues.ts';
 import { type Checker, Violation } from '../world.ts';
 import type { CommittedRecordsChecker } from './durability.ts';
 
@@ -99,7 +100,9 @@ export class TieringChecker implements Checker {
       if (manifest[field] < (before?.manifest[field] ?? 0))
         world.fail('S38', `the ${field} of ${partitionKey} went back to ${manifest[field]}`);
     if (manifest.startOffset > 0) {
-      if (!swarm.deletesRecords)
+      // The queue's own checker decides which jobs may expire.
+      const isJobs = this.#cluster.image.topics.get(key.topicId)?.name === queueTopics.jobs;
+      if (!swarm.deletesRecords && !isJobs)
         world.fail('S37', `${partitionKey} has lost the records below ${manifest.startOffset}`);
       world.reach('remote start raised');
     }

@@ -92,6 +92,10 @@ export async function expectDelayedJobOutlivesRetention(place: 'disk' | 'bucket'
   });
   await send('late', { deliverAt: after(3_000) });
   await time.advance(2_500);
+  ok(
+    replicas().every(({ logStartOffset }) => logStartOffset === 0),
+    'S81 the job has expired',
+  );
   match(
     (await run(admin.health())).notes.join(),
     /"jobs" keeps old records for queue "mail", which has not/,
@@ -109,8 +113,8 @@ export async function expectUnknownProgressHolds(): Promise<void> {
     'min.insync.replicas': '1',
   });
   await send('waiting');
-  // `__queues` is left below its min ISR.
-  await run(admin.electLeader({ topic: queuesTopic, partition: 0 }, { leader: 2 }));
+  await run(admin.reassignPartition({ topic: queuesTopic, partition: 0 }, [2]));
+  await time.advance(2_000);
   cluster.node(2)?.kill();
   await time.advance(8_000);
   match((await run(admin.health())).notes.join(), /queue "mail", whose progress is unknown/);

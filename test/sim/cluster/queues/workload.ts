@@ -16,7 +16,7 @@ import { choose, formatError, Violation } from '../../world.ts';
 import { halted } from '../convergence.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
-import { queueTopics } from '../variants/queues.ts';
+import { jobsConfig, queueTopics } from '../variants/queues.ts';
 import { acknowledgementOf, type RawJob, RawWorker } from './raw-worker.ts';
 
 type Held = RawJob & ObservedDelivery;
@@ -59,7 +59,7 @@ export class SimQueues {
     this.#history = new QueueHistory(cluster.world);
     this.#plan = {
       isOrdered: random.below(2) === 0,
-      hasTransactions: random.below(3) === 0,
+      hasTransactions: random.below(3) === 0 || cluster.swarm.transactions !== undefined,
       deletesRecords: random.below(4) === 0,
     };
   }
@@ -86,7 +86,11 @@ export class SimQueues {
       config: { 'replica.lag.time.max.ms': '1000' },
     } as const;
     const [jobs] = await Promise.all([
-      client.admin.createTopic({ name: queueTopics.jobs, ...layout }),
+      client.admin.createTopic({
+        name: queueTopics.jobs,
+        ...layout,
+        config: { ...layout.config, ...jobsConfig(cluster.swarm) },
+      }),
       client.admin.createTopic({ name: queueTopics.dead, ...layout }),
     ]);
     await client.admin.createQueue({
@@ -101,6 +105,7 @@ export class SimQueues {
     });
     const report = (caught: unknown) => world.fail('queues', formatError(caught));
     const partition = { topicId: topicId(jobs.topicId), partition: partitionNumber(0) };
+    world.watch({ name: 'job retention', check: () => this.#observeLogStarts(jobs.topicId) });
     this.#writers = Promise.all([this.#produce(client), this.#operate(client)]).catch(report);
     for (const name of ['worker-1', 'worker-2', 'worker-3'])
       this.#work(
@@ -158,6 +163,13 @@ export class SimQueues {
     world.reach('queue audited');
   }
 
+  #observeLogStarts(jobsTopicId: string): void {
+    for (const { id } of this.#cluster.brokers) {
+      const start = this.#cluster.replica(id, jobsTopicId, 0)?.logStartOffset ?? 0;
+      this.#history.onExpired(this.#deletedBelow, start);
+    }
+  }
+
   async #produce(client: Client): Promise<void> {
     const random = this.#random;
     const producer = client.producer({ deliveryTimeoutMs: 2_000, transactionTimeoutMs: 1_000 });
@@ -169,20 +181,29 @@ export class SimQueues {
         headers: { [deliverAtHeader]: String(spec.dueMs) },
       });
       if (spec.isAborted) throw deliberateAbort;
-      this.#history.onProduced(Number(receipt.offset), spec);
-      this.#producedEnd = Math.max(this.#producedEnd, Number(receipt.offset) + 1);
+      return { offset: Number(receipt.offset), spec };
+    };
+    const onProduced = ({ offset, spec }: Pick<ObservedDelivery, 'offset' | 'spec'>) => {
+      this.#history.onProduced(offset, spec);
+      this.#producedEnd = Math.max(this.#producedEnd, offset + 1);
     };
     while (this.#phase === 'running') {
       // Enough records to span several blocks of the stored state.
       await Promise.all(
         Array.from({ length: choose(random, [1, 10, 60]) }, () =>
-          send(producer, this.#drawJob()).catch(tolerate),
+          send(producer, this.#drawJob()).then(onProduced, tolerate),
         ),
       );
-      if (this.#plan.hasTransactions && random.below(6) === 0)
+      if (this.#plan.hasTransactions && random.below(3) === 0)
         await producer
-          .transaction((transaction) => send(transaction, { ...this.#drawJob(), isAborted: true }))
-          .catch(tolerate);
+          .transaction((transaction) =>
+            send(transaction, {
+              ...this.#drawJob(),
+              isTransactional: true,
+              isAborted: random.below(2) === 0,
+            }),
+          )
+          .then(onProduced, tolerate);
       await this.#cluster.world.sleep(random.below(700));
     }
   }
@@ -194,7 +215,7 @@ export class SimQueues {
       key: this.#plan.isOrdered && random.below(2) === 0 ? `key-${random.below(30)}` : undefined,
       dueMs:
         random.below(8) === 0
-          ? Math.floor(this.#leader?.wallMs ?? 0) + choose(random, [200, 800])
+          ? Math.floor(this.#leader?.wallMs ?? 0) + choose(random, [200, 800, 2_000])
           : 0,
     };
   }
@@ -220,6 +241,8 @@ export class SimQueues {
     const { world } = this.#cluster;
     const node = this.#cluster.node(worker.nodeId);
     const [askedAtMs, before] = [world.time.now(), this.#shareLeaderOn(node)];
+    const localStart =
+      (before && this.#cluster.replica(worker.nodeId, before.id.topicId, 0)?.localStartOffset) ?? 0;
     const jobs = await worker.receive({
       maxWaitMs: 1_000,
       maxRecords: this.#phase === 'running' ? choose(this.#random, [2, 10, 40]) : 0,
@@ -238,6 +261,10 @@ export class SimQueues {
         heldUntilMs: askedAtMs + 0.98 * lockMs,
       };
       this.#history.onDelivered(held, this.#latestWallMs);
+      if (job.offset < localStart)
+        world.reach(
+          `${held.spec.isTransactional ? 'transactional job' : 'job'} delivered from the bucket`,
+        );
       return held;
     });
   }

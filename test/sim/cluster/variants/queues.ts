@@ -17,12 +17,37 @@ export const queueGoals: readonly string[] = [
   'job redelivered by a new leader',
   'job dead-lettered',
   'queue-records-dropped',
+  'job expired',
   'queue audited',
 ];
+
+export const tieredQueueGoals: readonly string[] = [
+  'job delivered from the bucket',
+  'transactional job delivered from the bucket',
+];
+
+/** Only the queue keeps jobs from expiring. With `--tiered`, they leave the disks as soon as they are uploaded. */
+export function jobsConfig({ tiering }: ClusterSwarm): Record<string, string> {
+  return {
+    'segment.bytes': '4096',
+    'retention.ms': '100',
+    // No jump of a clock may end it.
+    'queue.retention.extension.ms': String(Number.MAX_SAFE_INTEGER),
+    ...(tiering && {
+      'remote.storage.enable': 'true',
+      'remote.upload.interval.ms': '200',
+      'local.retention.ms': '0',
+    }),
+  };
+}
 
 export function withQueues(swarm: ClusterSwarm, random: SeededRandom): ClusterSwarm {
   // S31 to S33 assume that committed records survive.
   if (swarm.isOverBudget || swarm.unclean !== undefined || swarm.forgetsMs !== undefined)
     return swarm;
-  return { ...withSmallCoordinators(swarm, random.fork('coordinators')), usesQueues: true };
+  return {
+    ...withSmallCoordinators(swarm, random.fork('coordinators')),
+    settings: { 'retention-check-ms': '1000', ...swarm.settings },
+    usesQueues: true,
+  };
 }

@@ -9,7 +9,7 @@ import { storageGoingBack } from './going-back.ts';
 import { withLocks } from './locks.ts';
 import { machineGoals, withSharedMachine } from './machines.ts';
 import { beyondBudget } from './over-budget.ts';
-import { queueGoals, withQueues } from './queues.ts';
+import { queueGoals, tieredQueueGoals, withQueues } from './queues.ts';
 import { skippingChanges } from './skipping.ts';
 import { tieredGoals, withTiering } from './tiered.ts';
 import { withTransactions } from './transactions.ts';
@@ -113,7 +113,10 @@ export const variantNames = Object.keys(variants) as readonly Variant[];
 export function variantGoals(names: readonly Variant[]): readonly string[] {
   const selected = names.map((name): VariantDefinition => variants[name]);
   const precluded = selected.flatMap(({ precludes = [] }) => precludes);
-  return selected.flatMap(({ goals = [] }) => goals).filter((goal) => !precluded.includes(goal));
+  const combined = names.includes('queues') && names.includes('tiered') ? tieredQueueGoals : [];
+  return [...selected.flatMap(({ goals = [] }) => goals), ...combined].filter(
+    (goal) => !precluded.includes(goal),
+  );
 }
 
 /** Deletes records constantly, usually up to the high watermark. All later records must survive. */

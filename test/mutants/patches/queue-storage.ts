@@ -1,0 +1,137 @@
+/** Mutants of the way in which queues meet retention, compaction and tiered storage. */
+import type { Mutant } from '../patch.ts';
+
+export const queueStorageMutants: readonly Mutant[] = [
+  {
+    name: 'queue-storage/expire-on-followers',
+    rule: 'S81',
+    breaks: 'Only the leader keeps unfinished jobs.',
+    patches: [
+      {
+        file: 'broker/replication/partition-driver.ts',
+        find: 'applyRetention(this.queueHold)',
+        replace: 'applyRetention(this.isLeader ? this.queueHold : undefined)',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/expire-in-bucket',
+    rule: 'S81',
+    breaks: 'Retention in the bucket ignores queues.',
+    patches: [
+      {
+        file: 'broker/tiering/core/tiering-policy.ts',
+        find: 'extensionFor(hold, endOffset)',
+        replace: '0',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/expire-scanned-jobs',
+    rule: 'S81',
+    breaks: 'Retention waits only until a queue has scanned a job.',
+    patches: [
+      {
+        file: 'broker/queue/queue-holds.ts',
+        find: 'position.startOffset',
+        replace: 'position.scanOffset',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/unknown-is-finished',
+    rule: 'S81',
+    breaks: 'A queue whose coordinator does not respond holds nothing.',
+    patches: [
+      {
+        file: 'broker/queue/queue-holds.ts',
+        find: 'starts.get(key) ?? 0',
+        replace: 'starts.get(key) ?? Infinity',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/follow-fastest-queue',
+    rule: 'S81',
+    breaks: 'A job expires once any queue has finished it.',
+    patches: [
+      {
+        file: 'broker/queue/queue-holds.ts',
+        find: 'Math.min(...starts)',
+        replace: 'Math.max(...starts)',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/compact-unfinished',
+    rule: 'S81',
+    breaks: 'Compaction ignores queues.',
+    patches: [
+      {
+        file: 'broker/storage/core/compaction-policy.ts',
+        find: 'extensionFor(input.hold, segment.endOffset)',
+        replace: '0',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/accept-any-delay',
+    rule: 'S82',
+    breaks: 'A job is accepted although it expires before it is due.',
+    patches: [
+      {
+        file: 'broker/api/produce/batch-acceptance.ts',
+        find: 'checkDelay(inspection, topic, nowMs) ??',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/skip-recreated-topic',
+    rule: 'S32',
+    breaks: 'A queue starts at the end of a recreated topic.',
+    patches: [
+      {
+        file: 'broker/queue/core/share-store.ts',
+        find: "isRecreated ? 'earliest' : settings.from",
+        replace: 'settings.from',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/discard-unreadable',
+    rule: 'S32',
+    breaks: 'A job that the bucket fails to supply counts as compacted.',
+    patches: [
+      {
+        file: 'broker/queue/record-source.ts',
+        find: 'skipBelow = this.readableFrom;',
+        replace: 'missing.push(at);',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/never-strand',
+    rule: 'L12',
+    breaks: 'Unreadable jobs stay ahead of local ones.',
+    patches: [
+      {
+        file: 'broker/queue/share-leader.ts',
+        find: 'share.setReadableFrom(this.source.readableFrom);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'queue-storage/load-needs-bucket',
+    rule: 'L12',
+    breaks: 'A new leader looks up the start of the log even if the queue has a position.',
+    patches: [
+      {
+        file: 'broker/queue/share-leader.ts',
+        find: 'if (stored !== undefined) return stored;',
+        replace: '',
+      },
+    ],
+  },
+];
