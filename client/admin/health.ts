@@ -142,7 +142,11 @@ async function brokerProblems(
   { calls }: ClientContext,
   { nodeId, state, address }: BrokerInfo,
   limits: RequestOptions,
-): Promise<{ readonly problems: string[]; readonly outages?: string[]; notes?: string[] }> {
+): Promise<{
+  readonly problems: string[];
+  readonly outages?: string[];
+  readonly notes?: string[];
+}> {
   if (!state.startsWith('active')) return { problems: [`Broker ${nodeId} is ${state}.`] };
   const response = await calls
     .call(adminService.describeCluster, {}, limits, () => address)
@@ -159,7 +163,7 @@ async function brokerProblems(
   const outages = response.failedCoordinators.map((failure) =>
     describeCoordinatorFailure(nodeId, failure),
   );
-  return { problems, outages };
+  return { problems, outages, notes: response.holdingQueues.map(describeHold) };
 }
 
 function describeHold({ queue, topic, isProgressUnknown }: HoldingQueue): string {
