@@ -4,6 +4,7 @@ import type { OpenShareRequest } from '../../proto/generated/highwater/queue/v1/
 import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
@@ -115,7 +116,10 @@ class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
     return this.writeAndWait(decide(this.state));
   }
 
-  tick(): void {
+  readonly tick = this.job('queue-cleanup', () => this.#removeOrphans());
+
+  /** Deletes the state of deleted queues and topics. */
+  *#removeOrphans(): Steps {
     const image = this.#image();
     if (image.revision === this.#collectedRevision) return;
     const queueIds = new Set(Array.from(image.queues.values(), ({ queueId }) => queueId));
@@ -125,6 +129,7 @@ class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
         continue;
       if (!this.writer.isWritable) return;
       this.write(shareRemoval(this.state, share), () => undefined);
+      yield 50;
     }
     this.#collectedRevision = image.revision;
   }

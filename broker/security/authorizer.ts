@@ -19,7 +19,7 @@ import type { ErrorCode, ErrorDetails } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { Principal } from './authenticator.ts';
-import { AclIndex } from './core/acl-index.ts';
+import { AclIndex, indexOfAcls } from './core/acl-index.ts';
 
 export type Operation = Exclude<AclOperation, 'all'>;
 
@@ -178,7 +178,7 @@ export class Authorizer {
 
   #index(): AclIndex {
     const { acls } = this.#image();
-    if (acls !== this.#indexed.acls) this.#indexed = { acls, index: new AclIndex(acls.values()) };
+    if (acls !== this.#indexed.acls) this.#indexed = { acls, index: indexOfAcls(acls) };
     return this.#indexed.index;
   }
 }

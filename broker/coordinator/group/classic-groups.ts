@@ -4,6 +4,7 @@
  */
 
 import type { HighwaterError } from '../../../proto/model/errors.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
 import {
   addedBytes,
   type ClassicJoin,
@@ -132,10 +133,12 @@ export class ClassicGroups {
   }
 
   /** Expires initial delays and rebalance phases. */
-  tick(): void {
+  *expirePhases(): Steps {
     const { clock, writer } = this.#host;
-    for (const [group, { deadlineMs, waiters }] of [...this.#barriers]) {
-      if (!writer.isWritable) continue;
+    for (const [group, barrier] of [...this.#barriers]) {
+      yield 1 + barrier.waiters.size;
+      if (!writer.isWritable || this.#barriers.get(group) !== barrier) continue;
+      const { deadlineMs, waiters } = barrier;
       const isOverdue = clock.now() >= deadlineMs;
       if (isOverdue) this.remove(group, lateMembers(this.#state(group), waiters), 'member-late');
       if (this.#barriers.get(group)?.waiters === waiters) this.#advance(group, isOverdue);

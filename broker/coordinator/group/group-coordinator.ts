@@ -8,6 +8,7 @@ import {
 } from '../runtime/coordinator-runtime.ts';
 import { GroupShard } from './group-shard.ts';
 import { PatternMatcher } from './patterns.ts';
+import { findTopicChange } from './subscriptions.ts';
 
 export type GroupCoordinator = CoordinatorRuntime<GroupShard>;
 
@@ -34,9 +35,9 @@ export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupC
       createShard: (shardOptions) =>
         new GroupShard({ ...shardOptions, image, patterns, logger, busyBytes }),
       onTopicsChanged(before) {
-        // ACLs decide which topics a pattern matches.
-        if (before.acls === image().acls && !havePartitionCountsChanged(before, image())) return;
-        for (const shard of runtime.readyShards()) shard.topicsChanged(before);
+        const change = findTopicChange(before, image());
+        if (change === undefined) return;
+        for (const shard of runtime.readyShards()) shard.topicsChanged(change);
       },
       onTick() {
         patterns.retain(subscribedPatterns(runtime));
@@ -55,11 +56,4 @@ function* subscribedPatterns(runtime: GroupCoordinator): Iterable<string> {
   for (const shard of runtime.readyShards())
     for (const { members } of shard.peekAll())
       for (const { subscription } of members.values()) yield subscription.pattern;
-}
-
-/** True if a topic was created, deleted or resized. Leader and ISR changes need no rebalance. */
-function havePartitionCountsChanged(before: MetadataImage, after: MetadataImage): boolean {
-  for (const change of after.topics.changesSince(before.topics))
-    if (change.before?.partitions.size !== change.after?.partitions.size) return true;
-  return false;
 }

@@ -4,7 +4,9 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type GroupSettings, readGroupSettings } from '../../../proto/model/group-settings.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
+import { runSliced } from '../../../proto/runtime/sliced-work.ts';
 import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
 import type { CommitCallback } from '../runtime/shard-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
@@ -63,7 +65,12 @@ import { type MemberConnection, MemberSessions } from './member-sessions.ts';
 import type { PatternMatcher } from './patterns.ts';
 import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
 import { ShareGroups } from './share-groups.ts';
-import { affectedByTopicChange, groupTopics, topicCatalog } from './subscriptions.ts';
+import {
+  affectedByTopicChanges,
+  groupTopics,
+  type TopicChange,
+  topicCatalog,
+} from './subscriptions.ts';
 
 export interface PollResult extends Pick<PollStatus, 'epoch' | 'intervalMs'> {
   /** Undefined if the member already has its assignment. */
@@ -106,6 +113,8 @@ const eventMessages = {
   'group-upgraded': 'The coordinator now assigns the partitions of this formerly classic group.',
   'group-downgraded': 'The group is a classic group again, because only classic members remain.',
   'rebalance-deferred': 'Deferred a rebalance because the coordinator has a write backlog.',
+  'pattern-ignored':
+    'Ignored the topic patterns of some members, because the different patterns of the group match too many topics in total. Use one pattern, or split the group.',
   'offsets-expired': 'Deleted committed offsets that outlived the offset retention period.',
   'group-deleted': 'Deleted the consumer group.',
 };
@@ -119,6 +128,12 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   readonly #classicGroups: ClassicGroups;
   /** Not persisted, because a new coordinator rebalances every group. */
   readonly #pendingRebalances = new Set<string>();
+  readonly #pendingExpiries = new Set<string>();
+  /** Changes whose groups have yet to be found. */
+  readonly #topicChanges: TopicChange[] = [];
+  readonly #runPendingRebalances = this.job('group-rebalance', () => this.#rebalancePending());
+  readonly #runExpiries = this.job('member-expiry', () => this.#expireMembers());
+  readonly #runClassicTimers = this.job('member-expiry', () => this.#classicGroups.expirePhases());
   /** The versions of polling members whose assignment has been sent. */
   readonly #delivered = new WeakSet<Member>();
 
@@ -320,9 +335,11 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     return this.readCommitted((groups) => select(groups.get(group)));
   }
 
-  /** Like `read`, for every group of the shard. */
-  readAll<Result>(select: (state: GroupState) => Result): Promise<Result[]> {
-    return this.readCommitted((groups) => Array.from(groups.values(), select));
+  /** Like `read`, for every group of the shard. Different groups may be read in different ticks. */
+  async readAll<Result>(select: (state: GroupState) => Result): Promise<Result[]> {
+    this.checkReady();
+    const results = await runSliced(this.#options.clock, selectGroups(this.state, select));
+    return this.readCommitted(() => results);
   }
 
   /** The groups including uncommitted changes. Clients must use `read` instead. */
@@ -347,33 +364,22 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   /** Expires sessions and runs deferred rebalances. */
   tick(): void {
     this.#classicGroups.touchWaiting();
-    for (const [group, members] of this.#sessions.expired()) {
-      const state = this.state.get(group);
-      if (state !== undefined && this.writer.isWritable) this.#expire(state, members);
-    }
+    for (const group of this.#sessions.expired()) this.#pendingExpiries.add(group);
+    this.#runExpiries();
     this.#runPendingRebalances();
-    this.#classicGroups.tick();
+    this.#runClassicTimers();
     this.#sessions.storeWaits();
   }
 
   expireOffsets(times: ExpiryClock): void {
-    for (const state of this.state.values()) {
-      if (!this.writer.isWritable) return;
-      // Without these offsets, the next redrive would run old dead letters again.
-      if (isRedriveGroup(state.group, this.#options.image().queues)) continue;
-      const records = decideExpiry(state, this.#options.image().topics, times);
-      if (records.length > 0) this.#log('offsets-expired', state);
-      this.#apply(state.group, records);
-    }
+    this.job('offset-expiry', () => this.#expireOffsets(times))();
   }
 
-  /** Rebalances the groups whose topics changed since `before`, or all groups if it is omitted. */
-  topicsChanged(before?: MetadataImage): void {
+  /** Rebalances the groups that a change affects, or all groups if it is omitted. */
+  topicsChanged(change?: TopicChange): void {
     if (!this.isReady) return;
-    const { image, patterns } = this.#options;
-    const isAffected = before ? affectedByTopicChange(before, image(), patterns) : () => true;
-    for (const [group, state] of this.state)
-      if (isAffected(state)) this.#pendingRebalances.add(group);
+    if (change !== undefined) this.#topicChanges.push(change);
+    else for (const group of this.state.keys()) this.#pendingRebalances.add(group);
     this.#runPendingRebalances();
   }
 
@@ -396,6 +402,29 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   #open(group: string): GroupState {
     this.checkReady();
     return this.state.get(group) ?? emptyGroup(group);
+  }
+
+  *#expireOffsets(times: ExpiryClock): Steps {
+    for (const state of this.state.values()) {
+      if (!this.writer.isWritable) return;
+      // Without these offsets, the next redrive would run old dead letters again.
+      if (isRedriveGroup(state.group, this.#options.image().queues)) continue;
+      const records = decideExpiry(state, this.#options.image().topics, times);
+      if (records.length > 0) this.#log('offsets-expired', state);
+      this.#apply(state.group, records);
+      yield 1 + 10 * records.length;
+    }
+  }
+
+  *#expireMembers(): Steps {
+    for (const group of this.#pendingExpiries) {
+      this.#pendingExpiries.delete(group);
+      const state = this.state.get(group);
+      const members = this.#sessions.expiredIn(group);
+      if (state === undefined || members.length === 0 || !this.writer.isWritable) continue;
+      this.#expire(state, members);
+      yield 50 * members.length;
+    }
   }
 
   #expire(state: GroupState, members: readonly string[]): void {
@@ -487,13 +516,23 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     this.#pendingRebalances.add(state.group);
   }
 
-  #runPendingRebalances(): void {
+  *#findAffectedGroups(): Steps {
+    const isAffected = affectedByTopicChanges(this.#topicChanges.splice(0), this.#options.patterns);
+    for (const [group, state] of this.state) {
+      if (isAffected(state)) this.#pendingRebalances.add(group);
+      yield 1 + state.members.size;
+    }
+  }
+
+  *#rebalancePending(): Steps {
+    if (this.#topicChanges.length > 0) yield* this.#findAffectedGroups();
     for (const group of [...this.#pendingRebalances]) {
       if (!this.writer.isWritable) return;
       this.#pendingRebalances.delete(group);
       this.#downgradeIfClassic(group);
       const state = this.state.get(group) ?? emptyGroup(group);
       this.#apply(group, decideRebalance(state, this.#catalog(group)).records);
+      yield 1 + 20 * state.members.size;
     }
   }
 
@@ -569,6 +608,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
         if (matched === undefined) this.#pendingRebalances.add(group);
         return matched;
       },
+      onLimit: () => this.#log('pattern-ignored', this.state.get(group) ?? emptyGroup(group)),
     });
   }
 
@@ -579,4 +619,17 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   ): void {
     this.#options.logger.info(event, eventMessages[event], { group, members, generation });
   }
+}
+
+function* selectGroups<Result>(
+  groups: Groups,
+  select: (state: GroupState) => Result,
+): Steps<Result[]> {
+  const results: Result[] = [];
+  for (const name of [...groups.keys()]) {
+    const state = groups.get(name);
+    if (state !== undefined) results.push(select(state));
+    yield 1;
+  }
+  return results;
 }

@@ -156,20 +156,24 @@ export class MemberSessions {
     return connection;
   }
 
-  /** Returns the expired members by group. Time that this process spent stalled does not count. */
-  expired(): Map<string, string[]> {
-    const { groups, clock } = this.#host;
-    const nowMs = clock.now();
+  /** Returns the groups with expired members. Time that this process spent stalled does not count. */
+  expired(): string[] {
+    const nowMs = this.#host.clock.now();
     const gapMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs;
     this.#lastTickMs = nowMs;
-    const expired = new Map<string, string[]>();
+    const expired: string[] = [];
     for (const [name, members] of this.#groups) {
       if (gapMs > stallMs) for (const session of members.values()) extendSession(session, gapMs);
-      const group = groups.get(name);
-      const timedOut = group === undefined ? [] : expiredMembers(group, members, nowMs);
-      if (timedOut.length > 0) expired.set(name, timedOut);
+      if (this.expiredIn(name).length > 0) expired.push(name);
     }
     return expired;
+  }
+
+  /** The members that had expired at the last call of `expired`, and have not been heard from since. */
+  expiredIn(name: string): string[] {
+    const group = this.#host.groups.get(name);
+    const members = this.#groups.get(name);
+    return group && members ? expiredMembers(group, members, this.#lastTickMs ?? expiredMs) : [];
   }
 
   /** Stores how long inherited members have kept this coordinator waiting. Call it after `expired`. */

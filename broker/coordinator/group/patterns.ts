@@ -34,6 +34,11 @@ interface Scan {
   untested: Iterator<TopicImage> | undefined;
 }
 
+interface Difference {
+  readonly created: TopicImage[];
+  readonly deleted: TopicId[];
+}
+
 /**
  * Matches the patterns of all groups on a node, testing each pattern and topic once. One test can
  * take 11 ms, so callers share one slice of work, and what does not fit continues in the background.
@@ -46,6 +51,10 @@ export class PatternMatcher {
   /** Unfinished scans, which take turns. */
   readonly #backlog = new Set<Scan>();
   readonly #lists = new WeakMap<Scan['topics'], readonly TopicImage[]>();
+  /** The differences from earlier versions of the topics to one version, which all scans share. */
+  #differences:
+    | { readonly to: Scan['topics']; readonly from: WeakMap<object, Difference> }
+    | undefined;
   #budget = sliceCost;
   #isScheduled = false;
 
@@ -65,12 +74,9 @@ export class PatternMatcher {
     };
     this.#scans.set(pattern, scan);
     if (this.#backlog.has(scan)) return undefined;
-    const created: TopicImage[] = [];
-    for (const { key, before, after } of topics.changesSince(scan.topics)) {
-      if (before?.name === after?.name) continue;
-      scan.matched.delete(key);
-      if (after !== undefined) created.push(after);
-    }
+    if (scan.topics === topics && scan.untested === undefined) return scan.matched;
+    const { created, deleted } = this.#difference(scan.topics, topics);
+    for (const topicId of deleted) scan.matched.delete(topicId);
     scan.topics = topics;
     if (created.length > 0) scan.untested = created.values();
     if (scan.untested !== undefined) this.#advance(scan);
@@ -86,6 +92,20 @@ export class PatternMatcher {
       this.#scans.delete(pattern);
       this.#backlog.delete(scan);
     }
+  }
+
+  #difference(from: Scan['topics'], to: Scan['topics']): Difference {
+    if (this.#differences?.to !== to) this.#differences = { to, from: new WeakMap() };
+    const known = this.#differences.from.get(from);
+    if (known !== undefined) return known;
+    const difference: Difference = { created: [], deleted: [] };
+    for (const { key, before, after } of to.changesSince(from)) {
+      if (before?.name === after?.name) continue;
+      if (before !== undefined) difference.deleted.push(key);
+      if (after !== undefined) difference.created.push(after);
+    }
+    this.#differences.from.set(from, difference);
+    return difference;
   }
 
   /** Scans share one list, so that a waiting pattern takes no memory per topic. */

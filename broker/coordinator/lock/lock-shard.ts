@@ -1,6 +1,7 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type LockGuard, lockLost } from '../../../proto/model/locks.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
@@ -154,15 +155,7 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
     return this.state.locks.values();
   }
 
-  tick(): void {
-    const nowMs = this.#clock.now();
-    for (const lock of this.state.locks.values()) {
-      const records = decideSuccession(this.state, lock, this.#source, nowMs);
-      if (records.length === 0) continue;
-      if (!this.writer.isWritable) return;
-      this.#applySuccession(lock, records);
-    }
-  }
+  readonly tick = this.job('lock-expiry', () => this.#expireClaims());
 
   protected prepare(): Promise<void> {
     return Promise.resolve();
@@ -174,6 +167,15 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
 
   protected onClosed(): void {
     for (const listeners of this.#listeners.values()) for (const notify of listeners) notify();
+  }
+
+  *#expireClaims(): Steps {
+    for (const lock of this.state.locks.values()) {
+      const records = decideSuccession(this.state, lock, this.#source, this.#clock.now());
+      if (records.length > 0 && !this.writer.isWritable) return;
+      this.#applySuccession(lock, records);
+      yield 20 * records.length;
+    }
   }
 
   #advance(name: string, nowMs: number): void {

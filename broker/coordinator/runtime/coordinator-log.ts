@@ -1,10 +1,13 @@
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
 import { nextBatch, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
+import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { runSliced } from '../../../proto/runtime/sliced-work.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { endOffsetOf } from '../../replication/batch-offsets.ts';
@@ -38,9 +41,7 @@ export interface CoordinatorLog {
 export type AppendBlocker = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
 
 const appendTimeoutMs = 10_000;
-/**
- * Bytes replayed per event-loop tick. Small, because a broker may be loading every shard at once.
- */
+/** Bytes per read. Small, because a broker may be loading every shard at once. */
 const loadSliceBytes = 256 * 1024;
 /** The append size that `blockedBy` tests. Producers leave a full disk with a few bytes free. */
 const probeBytes = 64 * 1024;
@@ -80,7 +81,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     for (let next = this.#replica.log.startOffset; this.isLeader && next < end; ) {
       const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, below: end });
       if (buffers.length === 0) break;
-      for (const buffer of buffers) readRecords(buffer, onRecord);
+      beginActivity('coordinator-load');
+      for (const buffer of buffers) await runSliced(this.#clock, readRecords(buffer, onRecord));
       next = endOffsetOf(buffers);
       // Cached reads never yield, and replaying the whole cache could outlast the broker's lease.
       if (next < end) await yieldToEventLoop(this.#clock);
@@ -118,7 +120,8 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
   }
 }
 
-function readRecords(buffer: Buffer, onRecord: (record: RecordCursor) => void): void {
+/** Pauses between records, because one batch can hold a hundred thousand. */
+function* readRecords(buffer: Buffer, onRecord: (record: RecordCursor) => void): Steps {
   for (let at = 0; ; ) {
     const batch = nextBatch(buffer, at);
     if (batch.kind !== 'batch') return;
@@ -128,7 +131,10 @@ function readRecords(buffer: Buffer, onRecord: (record: RecordCursor) => void): 
         'CORRUPT_LOG',
         `corrupt batch in the coordinator log: ${cursor.reason}`,
       );
-    while (cursor.next()) onRecord(cursor);
+    while (cursor.next()) {
+      onRecord(cursor);
+      yield 2;
+    }
     at += batch.byteLength;
   }
 }

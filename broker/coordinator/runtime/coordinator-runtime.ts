@@ -19,11 +19,13 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
 import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
 import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
+import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
@@ -121,6 +123,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   /** Corruption persists, and the load is retried several times a second. */
   readonly #logOnce: RateLimitedLogger;
   readonly #unwatchImage: () => void;
+  readonly #tick: () => void;
   #lastImage: MetadataImage | undefined;
   #creatingTopic: Promise<unknown> | undefined;
   #isTickScheduled = false;
@@ -133,6 +136,9 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       windowMs: Number.POSITIVE_INFINITY,
       overflow: 'count',
     });
+    this.#tick = slicedJob({ clock: options.clock, operation: 'coordinator-timers' }, () =>
+      this.#tickShards(),
+    );
     this.#unwatchImage = options.watchImage(() => this.#onImage());
   }
 
@@ -471,13 +477,20 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     this.#logOnce.error(event, message, { topicId, partition, cause }, logName(replica));
   }
 
+  *#tickShards(): Steps {
+    for (const shard of this.readyShards()) {
+      shard.tick();
+      yield 0;
+    }
+    this.#definition.onTick?.();
+  }
+
   #scheduleTick(): void {
     if (this.#isTickScheduled) return;
     this.#isTickScheduled = true;
     this.#options.clock.after(tickIntervalMs, () => {
       this.#isTickScheduled = false;
-      for (const shard of this.readyShards()) shard.tick();
-      this.#definition.onTick?.();
+      this.#tick();
       if (this.#shards.size > 0) this.#scheduleTick();
     });
   }

@@ -1,4 +1,6 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
+import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import {
   type CommitCallback,
   type EncodedDecision,
@@ -92,6 +94,11 @@ export abstract class CoordinatorShard<State, Change> {
   protected abstract onLoaded(): void;
 
   protected abstract onClosed(error: HighwaterError): void;
+
+  /** Returns the trigger of a loop over the state, which runs in slices for as long as the shard is ready. */
+  protected job(operation: string, pass: () => Steps): () => void {
+    return slicedJob({ clock: this.#options.clock, operation, isActive: () => this.isReady }, pass);
+  }
 
   /** Throws unless the shard can accept a request. */
   protected checkReady(): void {

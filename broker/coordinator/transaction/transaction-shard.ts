@@ -2,6 +2,7 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import { type Steps } from '../../../proto/model/steps.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
@@ -190,7 +191,9 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
   }
 
   /** Aborts transactions that have timed out, and retries failed markers. */
-  tick(): void {
+  readonly tick = this.job('transaction-timeouts', () => this.#abortAndComplete());
+
+  *#abortAndComplete(): Steps {
     const { clock, counters, logger } = this.#options;
     for (const [id, { number, atMs }] of this.#deadlines) {
       if (clock.now() < atMs || !this.writer.isWritable) continue;
@@ -202,17 +205,26 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
         timeoutMs: decision.state.timeoutMs,
       });
       this.#store(id, decision.state);
+      yield 200;
     }
-    for (const [id, completion] of this.#completions)
-      if (!completion.isBusy) void this.#complete(id, completion);
+    for (const [id, completion] of this.#completions) {
+      if (completion.isBusy) continue;
+      void this.#complete(id, completion);
+      yield 100 * completion.remaining.size;
+    }
   }
 
   expireIds(wallMs: number, retentionMs: number): void {
+    this.job('transaction-expiry', () => this.#expireIds(wallMs, retentionMs))();
+  }
+
+  *#expireIds(wallMs: number, retentionMs: number): Steps {
     for (const [transactionalId, state] of this.state.byId) {
       if (!hasIdExpired(transactionalId, state, wallMs, retentionMs)) continue;
       if (this.writer.isBusy || !this.writer.isWritable) return;
       this.#connections.forget(transactionalId);
       this.write([{ transactionalId, state: undefined }], () => undefined);
+      yield 10;
     }
   }
 
@@ -223,8 +235,9 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
   protected onLoaded(): void {
     for (const [id, state] of this.state.byId) {
       const completion = this.#track(id, state);
-      if (completion !== undefined) void this.#complete(id, completion);
+      if (completion !== undefined) completion.isBusy = false;
     }
+    this.tick();
   }
 
   protected onClosed(error: HighwaterError): void {

@@ -1,5 +1,6 @@
 /** Evaluates ACLs with Kafka's semantics: nothing is allowed by default, and a denial always wins. */
 
+import { type MetadataImage } from '../../../proto/metadata/image.ts';
 import { rulesOfRole } from '../../../proto/metadata/roles.ts';
 import {
   type Acl,
@@ -181,6 +182,14 @@ export class AclIndex {
     return this.#ruleSetsOf(subject).length > 0;
   }
 
+  /** A key that is equal for clients to which the same ACLs apply. Roles are not part of it. */
+  classOf({ name, host, onBehalfOf = host }: Omit<Subject, 'roles'>): string {
+    const own = this.#ruleSets.get(name);
+    const ifListed = (from: string) =>
+      own?.has(from) || this.#ruleSets.get('*')?.has(from) ? from : '*';
+    return `${ifListed(host)} ${ifListed(onBehalfOf)} ${own === undefined ? '*' : name}`;
+  }
+
   #maskFrom(subject: Subject, host: string, type: ResourceType, name: string): number {
     let mask = this.#mask(subject.name, host, type, name) | this.#mask('*', host, type, name);
     for (const role of subject.roles) mask |= role.rules.mask(type, name);
@@ -205,6 +214,14 @@ export class AclIndex {
       .flatMap((rules) => rules.ofType(type))
       .map((rule) => prefixOf(rule)?.concat(unlistedSuffix) ?? rule.resourceName);
   }
+}
+
+let latest: { readonly acls: object; readonly index: AclIndex } | undefined;
+
+/** Indexes an image's ACLs once for all callers. It keeps only one index, because a broker retains many images. */
+export function indexOfAcls(acls: MetadataImage['acls']): AclIndex {
+  if (latest?.acls !== acls) latest = { acls, index: new AclIndex(acls.values()) };
+  return latest.index;
 }
 
 function nameOf({ principal }: Acl): string {

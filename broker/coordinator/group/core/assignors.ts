@@ -2,7 +2,12 @@
  * Server-side partition assignors. They are pure functions of the members' subscriptions and
  * previous targets. Members and topics are processed in name order, so every coordinator computes
  * the same result.
+ *
+ * An assignment is computed in one tick, so its cost must never be members × topics or members ×
+ * partitions. Members with the same subscription are therefore handled together, as a cohort.
  */
+
+import { groupBy } from '../../../../proto/model/group-by.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import {
@@ -27,7 +32,7 @@ export interface Candidate {
    * member.
    */
   readonly instanceId: string;
-  /** The subscribed topics, sorted by name. */
+  /** The subscribed topics, sorted by name. Members that share this array form a cohort. */
   readonly topics: readonly AssignableTopic[];
   /** The member's previous target assignment. */
   readonly target: ReadonlySet<PartitionKey>;
@@ -50,41 +55,55 @@ function sortKey({ instanceId, memberId }: Candidate): string {
   return instanceId === '' ? memberId : instanceId;
 }
 
+/** Lists each topic with the cohorts that subscribe to it. */
+function byTopic<Cohort>(cohorts: ReadonlyMap<readonly AssignableTopic[], Cohort>) {
+  const entries = new Map<
+    TopicId,
+    { readonly topic: AssignableTopic; readonly cohorts: Cohort[] }
+  >();
+  for (const [topics, cohort] of cohorts)
+    for (const topic of topics) {
+      const entry = entries.get(topic.topicId) ?? { topic, cohorts: [] };
+      entries.set(topic.topicId, entry);
+      entry.cohorts.push(cohort);
+    }
+  return [...entries.values()];
+}
+
 /**
  * Splits each topic into contiguous ranges, one per subscriber. Topics with the same partition
  * count and subscribers are split identically, so co-partitioned records reach the same member.
  */
 function assignRange(candidates: readonly Candidate[]): Targets {
-  const targets = new Map<string, Set<PartitionKey>>();
-  const subscribers = new Map<
-    string,
-    { readonly topic: AssignableTopic; readonly members: string[] }
-  >();
-  for (const { memberId, topics } of candidates) {
-    targets.set(memberId, new Set());
-    for (const topic of topics) {
-      const entry = subscribers.get(topic.topicId) ?? { topic, members: [] };
-      subscribers.set(topic.topicId, entry);
-      entry.members.push(memberId);
+  const targets = new Map(candidates.map(({ memberId }) => [memberId, new Set<PartitionKey>()]));
+  for (const { topic, cohorts } of byTopic(groupBy(candidates, ({ topics }) => topics))) {
+    const subscribers = cohorts.reduce((sum, { length }) => sum + length, 0);
+    let [at, earlier] = [0, 0];
+    for (const cohort of cohorts) {
+      for (; at < topic.partitions; at++) {
+        const owner = cohort[Math.floor((at * subscribers) / topic.partitions) - earlier];
+        if (owner === undefined) break;
+        targets.get(owner.memberId)?.add(partitionKey(topic.topicId, at));
+      }
+      earlier += cohort.length;
     }
-  }
-  for (const { topic, members } of subscribers.values()) {
-    members.forEach((memberId, index) => {
-      const from = Math.ceil((index * topic.partitions) / members.length);
-      const to = Math.ceil(((index + 1) * topic.partitions) / members.length);
-      for (let at = from; at < to; at++)
-        targets.get(memberId)?.add(partitionKey(topic.topicId, at));
-    });
   }
   return targets;
 }
 
 /** How many topics are compared to pick one partition to move. A group may have thousands. */
 const maxComparedTopics = 8;
+/**
+ * The topics that one assignment examines in search of moves. Only hundreds of different
+ * subscriptions reach this. Every partition is still assigned, though less evenly.
+ */
+const maxSearchedTopics = 1_000_000;
 
 /** A member and its assignment so far. */
 interface Assignee {
   readonly candidate: Candidate;
+  /** The position in name order, which breaks ties. */
+  readonly rank: number;
   readonly topicIds: ReadonlySet<string>;
   /** Assigned partitions by topic ID. No set is empty. */
   assigned: Map<string, Set<PartitionKey>>;
@@ -101,19 +120,28 @@ interface Assignee {
  *    move lowers the sum of squared loads, so this terminates.
  */
 function assignUniform(candidates: readonly Candidate[]): Targets {
-  const assignees = candidates.map(
-    (candidate): Assignee => ({
-      candidate,
-      topicIds: new Set(candidate.topics.map((topic) => topic.topicId)),
-      assigned: new Map(),
-      load: 0,
-    }),
-  );
-  const free = retainPrevious(assignees);
-  for (const key of free) {
-    const { topicId } = parsePartitionKey(key);
-    const assignee = leastLoaded(assignees, topicId);
-    if (assignee !== undefined) addPartition(assignee, topicId, key);
+  const idSets = new Map<Candidate['topics'], ReadonlySet<string>>();
+  const assignees = candidates.map((candidate, rank): Assignee => {
+    const { topics } = candidate;
+    const topicIds = idSets.get(topics) ?? new Set(topics.map(({ topicId }) => topicId));
+    idSets.set(topics, topicIds);
+    return { candidate, rank, topicIds, assigned: new Map(), load: 0 };
+  });
+  const cohorts = groupBy(assignees, ({ candidate }) => candidate.topics);
+  const topics = byTopic(cohorts);
+  const counts = new Map(topics.map(({ topic }) => [topic.topicId, topic.partitions]));
+  const retained = retainPrevious(assignees, counts);
+  for (const cohort of cohorts.values()) cohort.sort(leastLoadedFirst);
+  for (const {
+    topic: { topicId },
+    cohorts: subscribers,
+  } of topics) {
+    const taken = retained.get(topicId);
+    const count = counts.get(topicId) ?? 0;
+    if (taken?.size === count) continue;
+    subscribers.sort(byFirstMember);
+    for (let at = 0; at < count; at++)
+      if (taken?.has(at) !== true) giveToLeastLoaded(subscribers, topicId, at);
   }
   balance(assignees);
   return new Map(
@@ -138,38 +166,69 @@ function removePartition(from: Assignee, topicId: string, key: PartitionKey): vo
   from.load--;
 }
 
-/** Restores each member's previous partitions that it still subscribes to, and returns the rest. */
-function retainPrevious(assignees: readonly Assignee[]): PartitionKey[] {
-  // Visit each topic once, so that the cost is not partitions × members.
-  const topics = new Map<string, AssignableTopic>();
-  for (const { candidate } of assignees)
-    for (const topic of candidate.topics) topics.set(topic.topicId, topic);
-  const wanted = new Set<PartitionKey>();
-  for (const { topicId, partitions } of topics.values())
-    for (let at = 0; at < partitions; at++) wanted.add(partitionKey(topicId, at));
-  for (const assignee of assignees) {
+/** Restores each member's previous partitions that it still subscribes to, and returns them by topic. */
+function retainPrevious(
+  assignees: readonly Assignee[],
+  partitionCounts: ReadonlyMap<TopicId, number>,
+): Map<TopicId, Set<number>> {
+  const retained = new Map<TopicId, Set<number>>();
+  for (const assignee of assignees)
     for (const key of assignee.candidate.target) {
-      const { topicId } = parsePartitionKey(key);
-      if (assignee.topicIds.has(topicId) && wanted.delete(key))
-        addPartition(assignee, topicId, key);
+      const { topicId, partition } = parsePartitionKey(key);
+      const taken = retained.get(topicId) ?? new Set();
+      const isFree = partition < (partitionCounts.get(topicId) ?? 0) && !taken.has(partition);
+      if (!isFree || !assignee.topicIds.has(topicId)) continue;
+      retained.set(topicId, taken.add(partition));
+      addPartition(assignee, topicId, key);
     }
-  }
-  return [...wanted];
+  return retained;
 }
 
-function leastLoaded(assignees: readonly Assignee[], topicId: string): Assignee | undefined {
-  let least: Assignee | undefined;
-  for (const assignee of assignees) {
-    if (least !== undefined && assignee.load >= least.load) continue;
-    if (assignee.topicIds.has(topicId)) least = assignee;
+const leastLoadedFirst = (a: Assignee, b: Assignee): number => a.load - b.load || a.rank - b.rank;
+const mostLoadedFirst = (a: Assignee, b: Assignee): number => b.load - a.load || a.rank - b.rank;
+const byFirstMember = (a: Assignee[], b: Assignee[]): number =>
+  a[0] && b[0] ? leastLoadedFirst(a[0], b[0]) : 0;
+
+/** The cohorts, and the members in each, are sorted by load and stay so. */
+function giveToLeastLoaded(cohorts: Assignee[][], topicId: TopicId, partition: number): void {
+  const cohort = cohorts.shift();
+  const assignee = cohort?.shift();
+  invariant(cohort !== undefined && assignee !== undefined, 'a subscribed topic has a subscriber');
+  addPartition(assignee, topicId, partitionKey(topicId, partition));
+  cohort.splice(sortedIndex(cohort, assignee, leastLoadedFirst), 0, assignee);
+  cohorts.splice(sortedIndex(cohorts, cohort, byFirstMember), 0, cohort);
+}
+
+/** The position that `item` has, or should have, in a sorted list. */
+function sortedIndex<Item>(
+  list: readonly Item[],
+  item: Item,
+  compare: (a: Item, b: Item) => number,
+): number {
+  let low = 0;
+  for (let high = list.length; low < high; ) {
+    const middle = (low + high) >>> 1;
+    if (compare(list[middle] ?? item, item) < 0) low = middle + 1;
+    else high = middle;
   }
-  return least;
+  return low;
+}
+
+/** The state of the search for moves. */
+interface MoveSearch {
+  /** All members, most loaded first. */
+  readonly donors: Assignee[];
+  remainingTopics: number;
 }
 
 function balance(assignees: readonly Assignee[]): void {
   // Move from large topics first. Small topics cannot be shared, and would use up the moves.
   for (const assignee of assignees)
     assignee.assigned = new Map([...assignee.assigned].sort(([, a], [, b]) => b.size - a.size));
+  const search = {
+    donors: assignees.toSorted(mostLoadedFirst),
+    remainingTopics: maxSearchedTopics,
+  };
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false;
     // A member that finds nothing to take sits out the rest of this pass. Otherwise each move would
@@ -177,24 +236,27 @@ function balance(assignees: readonly Assignee[]): void {
     for (let recipients = assignees; recipients.length > 0; ) {
       recipients = recipients
         .toSorted((a, b) => a.load - b.load)
-        .filter((assignee) => moveOnePartition(assignee, assignees));
+        .filter((assignee) => moveOnePartition(assignee, search));
       hasMoved ||= recipients.length > 0;
     }
   }
 }
 
 /** Moves one partition to `recipient` from the most loaded member that can spare one. */
-function moveOnePartition(recipient: Assignee, assignees: readonly Assignee[]): boolean {
-  const donors = assignees
-    .filter((donor) => donor.load >= recipient.load + 2)
-    .sort((a, b) => b.load - a.load);
+function moveOnePartition(recipient: Assignee, search: MoveSearch): boolean {
+  const { donors } = search;
   for (const donor of donors) {
-    const topicId = mostSkewedTopic(donor, recipient);
+    if (donor.load < recipient.load + 2 || search.remainingTopics <= 0) break;
+    const topicId = mostSkewedTopic(donor, recipient, search);
     if (topicId === undefined) continue;
     const [key] = donor.assigned.get(topicId) ?? [];
     invariant(key !== undefined, 'an assigned topic must have at least one partition');
+    for (const each of [donor, recipient])
+      donors.splice(sortedIndex(donors, each, mostLoadedFirst), 1);
     removePartition(donor, topicId, key);
     addPartition(recipient, topicId, key);
+    for (const each of [donor, recipient])
+      donors.splice(sortedIndex(donors, each, mostLoadedFirst), 0, each);
     return true;
   }
   return false;
@@ -204,9 +266,14 @@ function moveOnePartition(recipient: Assignee, assignees: readonly Assignee[]): 
  * Picks the topic in which the donor's partition count most exceeds the recipient's. Moving whole
  * topics instead could leave a busy topic with a single member.
  */
-function mostSkewedTopic(donor: Assignee, recipient: Assignee): string | undefined {
+function mostSkewedTopic(
+  donor: Assignee,
+  recipient: Assignee,
+  search: MoveSearch,
+): string | undefined {
   const compared: [string, Set<PartitionKey>][] = [];
   for (const entry of donor.assigned) {
+    search.remainingTopics--;
     if (recipient.topicIds.has(entry[0])) compared.push(entry);
     if (compared.length === maxComparedTopics) break;
   }

@@ -175,6 +175,8 @@ export function decideJoin(
     isDeferred || countTargetPartitions(draft.members.values()) >= maxGroupPartitions;
   const partitions =
     draft.needsNewTargets && mayBeFull ? countGroupPartitions(draft.members, catalog) : 0;
+  const excess = catalog.explainIgnored(request.subscription);
+  if (excess !== undefined) return rejected('INVALID_REQUEST', excess);
   // Topics may have grown past the limit on their own. Reject only a join that adds to the excess.
   if (
     partitions <= maxGroupPartitions ||

@@ -3,6 +3,7 @@
  * assigned to its new owner only after the old one has released it.
  */
 
+import { groupBy } from '../../../../proto/model/group-by.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import { type AssignableTopic, assign, type Candidate } from './assignors.ts';
 import {
@@ -23,6 +24,8 @@ export interface TopicCatalog {
   nameOf(topicId: TopicId): string | undefined;
   /** Whether the pattern is still being matched. Until then, `resolve` leaves its topics out. */
   isPending(subscription: Subscription): boolean;
+  /** Returns an error message if `resolve` has left out the pattern's topics because of a limit. */
+  explainIgnored(subscription: Subscription): string | undefined;
   /** Returns an error message if the pattern is not acceptable. */
   validatePattern(pattern: string): string | undefined;
 }
@@ -204,17 +207,17 @@ function capSubscriptions(candidates: readonly Candidate[]): readonly Candidate[
   for (const topic of topics.values())
     take(topic, Math.min(topic.partitions, targeted.get(topic.topicId) ?? 0));
   for (const topic of topics.values()) take(topic, topic.partitions);
-  return candidates.map((candidate) => ({
-    ...candidate,
-    topics: candidate.topics.map((topic) => taken.get(topic.topicId) ?? topic),
-  }));
+  return [...groupBy(candidates, (candidate) => candidate.topics)].flatMap(([wanted, alike]) => {
+    const trimmed = wanted.map((topic) => taken.get(topic.topicId) ?? topic);
+    return alike.map((candidate) => ({ ...candidate, topics: trimmed }));
+  });
 }
 
 function distinctTopics(
   candidates: readonly Pick<Candidate, 'topics'>[],
 ): ReadonlyMap<TopicId, AssignableTopic> {
   const topics = new Map<TopicId, AssignableTopic>();
-  for (const candidate of candidates)
-    for (const topic of candidate.topics) topics.set(topic.topicId, topic);
+  for (const subscribed of new Set(candidates.map((candidate) => candidate.topics)))
+    for (const topic of subscribed) topics.set(topic.topicId, topic);
   return topics;
 }

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import { findTopicChange } from '../../../../broker/coordinator/group/subscriptions.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { totalLength } from '../../../../proto/model/buffer-retention.ts';
 import { after, state } from '../../../proto/metadata/metadata-builders.ts';
@@ -33,7 +34,7 @@ describe('group coordinator on a topic change', () => {
     };
     const first = await generations();
     image = changed;
-    shard.topicsChanged(before);
+    shard.topicsChanged(findTopicChange(before, image));
     const rebalanced = [...(await generations())].filter(([group, at]) => at !== first.get(group));
     expect(rebalanced.map(([group]) => group)).toEqual(groups);
   });
@@ -46,7 +47,7 @@ describe('group coordinator on a topic change', () => {
     // A rebalance would be visible: it would assign the second partition, which the shard has not
     // seen.
     image = imageWithTopics({ a: 2, b: 1 });
-    shard.topicsChanged(imageWithTopics({ a: 2 }));
+    shard.topicsChanged(findTopicChange(imageWithTopics({ a: 2 }), image));
     await time.advance(1);
     expect(log.batches).toHaveLength(1);
   });
