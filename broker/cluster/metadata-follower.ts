@@ -14,12 +14,15 @@ import {
   incompatibilityReason,
   type ReplayResult,
   replay,
+  replayInSteps,
   replaySnapshot,
+  replaySnapshotInSteps,
 } from '../../proto/metadata/replay.ts';
 import { totalLength } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkCloseReason,
@@ -28,6 +31,7 @@ import type {
   PeerAddress,
 } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 
 export interface MetadataFollowerOptions {
   readonly endpoint: LinkEndpoint;
@@ -48,6 +52,12 @@ export interface ImageChange {
   readonly isSnapshot: boolean;
 }
 
+/** A complete change or snapshot. */
+interface Update {
+  readonly frame: MetadataFrame;
+  readonly payloads: readonly Buffer[];
+}
+
 /** The delay before trying the next controller, if the last one sent nothing. */
 const retryMs = 100;
 /** A stream that is behind and silent for this long is abandoned. */
@@ -64,6 +74,10 @@ export class MetadataFollower {
   /** The controller at the other end of the current stream. */
   #current: PeerAddress | undefined;
   #payloads: Buffer[] = [];
+  /** Received and not yet applied, oldest first. They outlive their stream. */
+  readonly #updates: Update[] = [];
+  readonly #replayUpdates: () => void;
+  #unconsumedBytes = 0;
   /** If true, a closed stream is replaced without delay. Set once it has delivered a frame. */
   #skipsRetryDelay = false;
   /** Since when the stream has been silent although it is known to be behind. */
@@ -73,6 +87,10 @@ export class MetadataFollower {
   constructor(options: MetadataFollowerOptions) {
     this.#options = options;
     this.#controllers = options.controllers;
+    this.#replayUpdates = slicedJob(
+      { clock: options.clock, operation: 'metadata-update', isActive: () => !this.#isClosed },
+      () => this.#replayAll(),
+    );
   }
 
   get image(): MetadataImage {
@@ -132,6 +150,7 @@ export class MetadataFollower {
   }
 
   #switchIfStalled(): void {
+    if (this.#updates.length > 0) return;
     const nowMs = this.#options.clock.now();
     this.#behindSinceMs ??= nowMs;
     if (nowMs - this.#behindSinceMs < stallTimeoutMs) return;
@@ -146,6 +165,7 @@ export class MetadataFollower {
     if (to === undefined || this.#isClosed) return;
     this.#current = to;
     this.#payloads = [];
+    this.#unconsumedBytes = 0;
     this.#skipsRetryDelay = false;
     const stream = this.#options.endpoint.open(to, 'metadata', {
       onFrame: (header, payload) => this.#onFrame(header, payload),
@@ -161,29 +181,47 @@ export class MetadataFollower {
       this.#skipsRetryDelay = true;
       this.#behindSinceMs = undefined;
       this.#payloads.push(payload);
-      if (frame.isLast) this.#replay(frame);
+      if (frame.isLast) this.#updates.push({ frame, payloads: this.#payloads.splice(0) });
     } catch (caught) {
-      const { message } = HighwaterError.from(caught);
-      this.#options.logger.error(
-        'metadata-rejected',
-        'Received malformed metadata from a controller; switching to the next controller.',
-        { message },
-      );
-      this.#stream?.close();
+      this.#reject(caught);
     }
-    this.#stream?.consumed(payload.length);
+    this.#unconsumedBytes += payload.length;
+    this.#replayUpdates();
   }
 
-  #replay(frame: MetadataFrame): void {
-    const records = recordsIn(this.#payloads);
-    const bytes = totalLength(this.#payloads);
-    this.#payloads = [];
-    if (frame.revision <= this.#image.revision) return;
-    const { isSnapshot } = frame;
-    const replayed = isSnapshot
-      ? replaySnapshot(frame.revision, records)
-      : replay(this.#image, frame.revision, records);
-    this.#apply(replayed, { bytes, isSnapshot });
+  /** Replays in slices, and publishes only complete images. The controller gets no credit meanwhile. */
+  *#replayAll(): Steps {
+    try {
+      for (let [update] = this.#updates; update !== undefined; [update] = this.#updates) {
+        yield* this.#replay(update);
+        this.#updates.shift();
+      }
+    } catch (caught) {
+      // Later changes build on the malformed one.
+      this.#updates.length = 0;
+      this.#reject(caught);
+    }
+    this.#stream?.consumed(this.#unconsumedBytes);
+    this.#unconsumedBytes = 0;
+  }
+
+  *#replay({ frame: { revision, isSnapshot }, payloads }: Update): Steps {
+    if (revision <= this.#image.revision) return;
+    const records = recordsIn(payloads);
+    const replayed = yield* isSnapshot
+      ? replaySnapshotInSteps(revision, records)
+      : replayInSteps(this.#image, revision, records);
+    this.#apply(replayed, { bytes: totalLength(payloads), isSnapshot });
+  }
+
+  #reject(caught: unknown): void {
+    const { message } = HighwaterError.from(caught);
+    this.#options.logger.error(
+      'metadata-rejected',
+      'Received malformed metadata from a controller; switching to the next controller.',
+      { message },
+    );
+    this.#stream?.close();
   }
 
   #apply(replayed: ReplayResult, change: ImageChange): void {

@@ -3,6 +3,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
 import { shardOfKey } from '../../proto/records/shard-of-key.ts';
+import { keepActivity } from '../../proto/runtime/activity.ts';
 import { type Clock, responseDeadline } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { ControllerGateway, ControllerWait } from './controller-gateway.ts';
@@ -37,7 +38,7 @@ export async function waitForLatestMetadata(
   wait: ControllerWait,
 ): Promise<void> {
   const deadlineMs = responseDeadline(wait, dependencies.clock);
-  const revision = await dependencies.controller.committedRevision(wait);
+  const revision = await keepActivity(dependencies.controller.committedRevision(wait));
   await waitForRevision(dependencies, revision, deadlineMs, wait.signal);
 }
 

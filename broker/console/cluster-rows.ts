@@ -22,6 +22,7 @@ import { isUnderReplicated, partitionMinIsr } from '../../proto/metadata/eligibi
 import { emptyImage, type MetadataImage, type TopicImage } from '../../proto/metadata/image.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import { type NodeId, nodeId, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import type { ClusterStatus } from '../metrics/node-view.ts';
 import type { NodeTelemetry } from './telemetry.ts';
 
@@ -44,14 +45,14 @@ export class ClusterRows {
   #nextHandle = 1;
 
   /** Returns the changes since the previous call, or everything on the first call. */
-  delta(sample: ClusterSample): StateMessage {
+  *delta(sample: ClusterSample): Steps<StateMessage> {
     const before = this.#image;
     this.#image = sample.image;
     return {
       ...commonFields(sample),
       isFull: before === undefined,
       ...this.#changes(before ?? emptyImage, sample.image),
-      replicas: this.#changedReplicas(sample),
+      replicas: yield* this.#changedReplicas(sample),
     };
   }
 
@@ -114,7 +115,7 @@ export class ClusterRows {
     return handle;
   }
 
-  #changedReplicas(sample: ClusterSample): ReplicaRow[] {
+  *#changedReplicas(sample: ClusterSample): Steps<ReplicaRow[]> {
     const changed: ReplicaRow[] = [];
     for (const node of sample.image.brokers.keys()) {
       const telemetry = sample.telemetry(node);
@@ -123,6 +124,7 @@ export class ClusterRows {
       for (const topic of telemetry.report.topics) {
         const known = sample.image.topics.get(topic.topicId);
         if (known !== undefined) this.#collectChanged(node, topic, known, changed);
+        yield topic.partitions.length;
       }
     }
     return changed;

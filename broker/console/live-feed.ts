@@ -11,8 +11,10 @@ import type {
 } from '../../proto/console/messages.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
+import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import type { ClusterStatus } from '../metrics/node-view.ts';
 import type { Resource } from '../security/authorizer.ts';
 import { ClusterRows, type ClusterSample, usageRows } from './cluster-rows.ts';
@@ -63,6 +65,7 @@ export class LiveFeed {
   #acls: MetadataImage['acls'] | undefined;
   #rows = new ClusterRows();
   #timer: Timer | undefined;
+  #isRunning = false;
 
   constructor(options: LiveFeedOptions) {
     this.#options = options;
@@ -90,7 +93,7 @@ export class LiveFeed {
     const { nodeId } = this.#options;
     const clusterId = this.#options.view().image.clusterId ?? '';
     client.send(encodeEvent({ kind: 'hello', node: nodeId, clusterId }));
-    if (this.#timer === undefined) this.#tick();
+    if (!this.#isRunning) this.#tick();
     return () => {
       this.#clients.delete(client);
       if (this.#clients.size === 0) this.#stop();
@@ -105,18 +108,28 @@ export class LiveFeed {
 
   #stop(): void {
     this.#timer?.cancel();
-    this.#timer = undefined;
+    this.#isRunning = false;
     this.#rows = new ClusterRows();
     this.#options.telemetry.disconnect();
   }
 
+  /** Starts an update, which is abandoned if the feed stops meanwhile. */
   #tick(): void {
+    const rows = this.#rows;
+    const { clock } = this.#options;
+    const isActive = (): boolean => this.#rows === rows;
+    this.#isRunning = true;
+    slicedJob({ clock, operation: 'console-feed', isActive }, () => this.#update())();
+  }
+
+  *#update(): Steps {
     const { clock, telemetry, events } = this.#options;
     const sample = this.#sample();
     const { image } = sample;
-    const delta = this.#rows.delta(sample);
+    const delta = yield* this.#rows.delta(sample);
     this.#applyAcls(sample);
-    this.#broadcast(sample, delta);
+    yield* this.#broadcast(sample, delta);
+    yield 0;
     telemetry.poll(peerAddresses(image));
     void events.poll();
     const rows = delta.replicas.length + delta.partitions.length;
@@ -128,7 +141,7 @@ export class LiveFeed {
     this.#timer = clock.after(delayMs, () => this.#tick());
   }
 
-  #broadcast(sample: ClusterSample, delta: StateMessage): void {
+  *#broadcast(sample: ClusterSample, delta: StateMessage): Steps {
     const { events } = this.#options;
     const newEvents = events.take();
     let snapshot: StateMessage | undefined;
@@ -146,7 +159,8 @@ export class LiveFeed {
         : [text];
     };
     for (const [client, viewer] of this.#clients) {
-      if (!client.isWritable(sample.nowMs)) continue;
+      yield 10;
+      if (!this.#clients.has(client) || !client.isWritable(sample.nowMs)) continue;
       client.update(encode(viewer, delta, newEvents), () => {
         snapshot ??= this.#rows.snapshot(sample);
         return encode(viewer, snapshot, events.recent);

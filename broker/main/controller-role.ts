@@ -134,7 +134,7 @@ export class ControllerRole {
       onUp: () => undefined,
       onDown: (peer, reason) => monitor.onLinkDown(peer, reason === 'silent'),
     });
-    const publisher = new MetadataPublisher(state, logger, runtime.metadataHistoryBytes);
+    const publisher = new MetadataPublisher(state, runtime, runtime.metadataHistoryBytes);
     publisher.serve(endpoint);
     whenRemoved(quorum, voterId(nodeId, storageId), () => publisher.disconnectSubscribers());
     this.#journalFollower = new JournalFollower(shared);

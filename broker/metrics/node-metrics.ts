@@ -270,11 +270,11 @@ function addPartitionGauges(registry: MetricsRegistry, node: NodeView): void {
       const image = node.image();
       return image === undefined ? [] : read(image);
     });
-  const count = (matches: (health: PartitionHealth) => boolean) => (image: MetadataImage) => {
-    let found = 0;
-    for (const health of hostedPartitionHealth(image, node.nodeId)) if (matches(health)) found++;
-    return found;
-  };
+  const hosted = registry.oncePerScrape(() => [
+    ...hostedPartitionHealth(node.cluster().image, node.nodeId),
+  ]);
+  const count = (matches: (health: PartitionHealth) => boolean) => () =>
+    hosted().filter(matches).length;
   gauge(
     'highwater_partitions_led',
     'Partitions that this node leads.',

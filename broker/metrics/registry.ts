@@ -3,6 +3,11 @@
  * values: each metric reads its source at scrape time. Metrics and label names are fixed in code,
  * never taken from client input.
  */
+
+import { runToEnd, type Steps } from '../../proto/model/steps.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
+import { runSliced } from '../../proto/runtime/sliced-work.ts';
+
 export type Labels = Readonly<Record<string, string | number>>;
 
 /** Selects the series that a client may see. */
@@ -74,16 +79,10 @@ export class MetricsRegistry {
     };
   }
 
-  /** Renders all metrics in registration order. */
-  async render(isVisible: SeriesFilter = () => true): Promise<string> {
-    const blocks = Array.from(this.#metrics.values(), async (metric) =>
-      [
-        `# HELP ${metric.name} ${metric.help}`,
-        `# TYPE ${metric.name} ${metric.kind}`,
-        ...(await metric.lines(isVisible)),
-      ].join('\n'),
-    );
-    for (const reset of this.#cacheResets) reset();
+  /** Renders all metrics in registration order. With a clock, they are read over several ticks. */
+  async render(isVisible: SeriesFilter = () => true, clock?: Clock): Promise<string> {
+    const steps = this.#readAll(isVisible);
+    const blocks = clock === undefined ? runToEnd(steps) : await runSliced(clock, steps);
     return `${(await Promise.all(blocks)).join('\n')}\n`;
   }
 
@@ -100,11 +99,33 @@ export class MetricsRegistry {
     }));
   }
 
+  *#readAll(isVisible: SeriesFilter): Steps<Promise<string>[]> {
+    const blocks: Promise<string>[] = [];
+    for (const metric of this.#metrics.values()) {
+      const block = renderMetric(metric, isVisible);
+      // A failure must not count as unhandled before the last metric has been read.
+      block.catch(() => undefined);
+      blocks.push(block);
+      yield 10;
+    }
+    for (const reset of this.#cacheResets) reset();
+    return blocks;
+  }
+
   #add(metric: Metric): void {
     if (this.#metrics.has(metric.name))
       throw new Error(`metric ${metric.name} is registered twice`);
     this.#metrics.set(metric.name, metric);
   }
+}
+
+async function renderMetric(metric: Metric, isVisible: SeriesFilter): Promise<string> {
+  const { name, help, kind } = metric;
+  return [
+    `# HELP ${name} ${help}`,
+    `# TYPE ${name} ${kind}`,
+    ...(await metric.lines(isVisible)),
+  ].join('\n');
 }
 
 async function sampleLines(

@@ -6,10 +6,12 @@ import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { createFailure, errorToFailure, type Failure } from '../../proto/model/failure.ts';
 import { producerId, type TopicIdPartition } from '../../proto/model/ids.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
+import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import { brokerShuttingDown } from '../cluster/metadata-source.ts';
 import type { ParticipantHost } from '../coordinator/transaction/participant-host.ts';
@@ -45,6 +47,7 @@ const workerErrors: readonly ErrorCode[] = [
 export class ShareLeaders {
   readonly #options: ShareLeadersOptions & ShareLeaderOptions;
   readonly #leaders = new Map<string, ShareLeader>();
+  readonly #refreshAll: () => void;
   readonly #timer: DeadlineTimer;
   readonly #log: RateLimitedLogger;
   /** Set when a configured partition may be led here without being open. */
@@ -55,7 +58,16 @@ export class ShareLeaders {
       windowMs: 60_000,
       overflow: 'count',
     });
-    this.#timer = new DeadlineTimer(options.clock, () => this.#sweep());
+    const job = {
+      clock: options.clock,
+      operation: 'queue-maintenance',
+      isActive: () => !options.metadata.isClosed,
+    };
+    this.#timer = new DeadlineTimer(
+      options.clock,
+      slicedJob(job, () => this.#sweep()),
+    );
+    this.#refreshAll = slicedJob(job, () => this.#refreshEach());
     this.#options = {
       ...options,
       cache: new ChunkCache(),
@@ -114,12 +126,20 @@ export class ShareLeaders {
 
   onMetadataChanged(): void {
     const { metadata } = this.#options;
-    for (const leader of this.#leaders.values()) {
-      if (metadata.isClosed) leader.close(brokerShuttingDown());
-      else leader.refresh();
-    }
+    if (metadata.isClosed) {
+      const reason = brokerShuttingDown();
+      for (const leader of this.#leaders.values()) leader.close(reason);
+    } else this.#refreshAll();
     this.#needsOpening = true;
     this.#scheduleSweep();
+  }
+
+  /** This may lag, because a share partition is also refreshed whenever it is used. */
+  *#refreshEach(): Steps {
+    for (const leader of this.#leaders.values()) {
+      leader.refresh();
+      yield 1;
+    }
   }
 
   #scheduleSweep(): void {
@@ -128,7 +148,7 @@ export class ShareLeaders {
     else if (metadata.image.queues.size > 0) this.#timer.arm(clock.now() + sweepIntervalMs);
   }
 
-  #sweep(): void {
+  *#sweep(): Steps {
     for (const [key, leader] of this.#leaders) {
       if (leader.isClosed) {
         this.#leaders.delete(key);
@@ -142,6 +162,7 @@ export class ShareLeaders {
           'Too many records of a queue wait for their time or key. Later records are not delivered until some finish.',
           { queue: leader.queue.name, ...leader.ref },
         );
+      yield 20;
     }
     if (this.#needsOpening) this.#openConfigured();
     this.#needsOpening = false;

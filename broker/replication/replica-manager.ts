@@ -17,7 +17,9 @@ import {
 } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
@@ -63,12 +65,19 @@ export class ReplicaManager {
   readonly #former: FormerReplicas;
   readonly #provisioner: LogProvisioner;
   readonly #refresher: LeaderRefresher;
+  /** The topics whose replicas have yet to receive a new cluster-wide default. */
+  readonly #unconfigured = new Set<TopicId>();
+  readonly #configureRest: () => void;
   /** The tail of the serial queue of tasks that open, repair and remove logs. */
   #work: Promise<void> = Promise.resolve();
   readonly #onUnhealthy = (driver: PartitionDriver): void => this.maintenance.markUnhealthy(driver);
 
   constructor(options: ReplicaManagerOptions) {
     this.#options = options;
+    this.#configureRest = slicedJob(
+      { clock: options.node.clock, operation: 'topic-defaults' },
+      () => this.#applyDefaults(),
+    );
     this.#repair = new ReplicaRepair(options.nodeId);
     this.#repairTracker = new RepairTracker(options.logs, options.node.clock, (replica) =>
       this.#refresh(replica),
@@ -124,10 +133,14 @@ export class ReplicaManager {
     const added: TopicIdPartition[] = [];
     for (const { before: previous, after: topic } of image.topics.changesSince(before.topics)) {
       if (topic !== undefined) {
-        if (previous?.settings !== topic.settings) this.#configure(topic);
+        const hasNewSettings = previous?.settings !== topic.settings;
+        if (hasNewSettings && onlyDefaultsDiffer(previous, topic))
+          this.#unconfigured.add(topic.topicId);
+        else if (hasNewSettings || this.#unconfigured.has(topic.topicId)) this.#configure(topic);
         this.#applyTopic(previous, topic, added);
       } else if (previous !== undefined) this.#dropTopic(previous);
     }
+    if (this.#unconfigured.size > 0) this.#configureRest();
     if (brokersDiffer(before, image)) this.#refresher.onBrokersChanged(this.replicas());
     if (added.length > 0) this.#enqueue(() => this.#open(added));
   }
@@ -254,7 +267,17 @@ export class ReplicaManager {
     if (assignment) this.#applyMetadata(driver, assignment.topic, assignment.partition);
   }
 
+  *#applyDefaults(): Steps {
+    for (const topicId of this.#unconfigured) {
+      const topic = this.#image?.topics.get(topicId);
+      if (topic === undefined) this.#unconfigured.delete(topicId);
+      else this.#configure(topic);
+      yield 20 * (topic?.partitions.size ?? 0);
+    }
+  }
+
   #configure(topic: TopicImage): void {
+    this.#unconfigured.delete(topic.topicId);
     for (const partition of topic.partitions.values()) {
       const driver = this.find(topic.topicId, partition.partition);
       if (driver === undefined) continue;
@@ -331,4 +354,12 @@ export class ReplicaManager {
       (error: unknown) => this.#options.node.fail(error),
     );
   }
+}
+
+/**
+ * Whether a topic's replicas may receive its change a few ticks late. A new min ISR never waits,
+ * because it also changes the partitions.
+ */
+function onlyDefaultsDiffer(previous: TopicImage | undefined, topic: TopicImage): boolean {
+  return previous?.config === topic.config && previous.partitions === topic.partitions;
 }

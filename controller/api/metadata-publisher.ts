@@ -15,6 +15,8 @@ import { encodeRecords, type MetadataRecord } from '../../proto/metadata/records
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
+import { type Steps } from '../../proto/model/steps.ts';
+import { type Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkEndpoint,
   LinkStream,
@@ -22,6 +24,7 @@ import type {
   PeerIdentity,
 } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import type {
   AppliedChange,
   MetadataStateMachine,
@@ -38,13 +41,19 @@ const maxChangesAtStartup = 1_000;
 export class MetadataPublisher implements MetadataWatcher {
   readonly #stateMachine: MetadataStateMachine;
   readonly #logger: Logger;
+  readonly #clock: Clock;
   readonly #subscribers = new Set<Subscriber>();
   readonly #historyBytes: number | undefined;
   #history: ChangeHistory;
 
-  constructor(stateMachine: MetadataStateMachine, logger: Logger, historyBytes?: number) {
+  constructor(
+    stateMachine: MetadataStateMachine,
+    { logger, clock }: { readonly logger: Logger; readonly clock: Clock },
+    historyBytes?: number,
+  ) {
     this.#stateMachine = stateMachine;
     this.#logger = logger;
+    this.#clock = clock;
     this.#historyBytes = historyBytes;
     this.#history = new ChangeHistory(revision(0), historyBytes);
     stateMachine.watch(this);
@@ -62,12 +71,12 @@ export class MetadataPublisher implements MetadataWatcher {
 
   onChange({ revision: position, bytes }: AppliedChange): void {
     this.#history.add({ revision: position, bytes });
-    for (const subscriber of this.#subscribers) this.#publish(subscriber);
+    for (const subscriber of this.#subscribers) subscriber.publish();
   }
 
   onRestored(image: MetadataImage): void {
     this.#history = new ChangeHistory(image.revision, this.#historyBytes);
-    for (const subscriber of this.#subscribers) this.#publish(subscriber);
+    for (const subscriber of this.#subscribers) subscriber.publish();
   }
 
   #accept(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
@@ -76,6 +85,14 @@ export class MetadataPublisher implements MetadataWatcher {
       position: undefined,
       snapshot: undefined,
       hasCredit: true,
+      publish: slicedJob(
+        {
+          clock: this.#clock,
+          operation: 'metadata-publish',
+          isActive: () => this.#subscribers.has(subscriber),
+        },
+        () => this.#publish(subscriber),
+      ),
     };
     this.#subscribers.add(subscriber);
     return {
@@ -95,19 +112,19 @@ export class MetadataPublisher implements MetadataWatcher {
           stream.close();
           return;
         }
-        this.#publish(subscriber);
+        subscriber.publish();
       },
       onDrain: () => {
         subscriber.hasCredit = true;
-        this.#publish(subscriber);
+        subscriber.publish();
       },
       onClose: () => this.#subscribers.delete(subscriber),
     };
   }
 
-  #publish(subscriber: Subscriber): void {
+  *#publish(subscriber: Subscriber): Steps {
+    if (subscriber.snapshot !== undefined) yield* sendSnapshot(subscriber, subscriber.snapshot);
     const { image } = this.#stateMachine;
-    if (subscriber.snapshot !== undefined) sendSnapshot(subscriber, subscriber.snapshot);
     if (
       subscriber.position === undefined ||
       !subscriber.hasCredit ||
@@ -120,7 +137,7 @@ export class MetadataPublisher implements MetadataWatcher {
       (subscriber.position === 0 && missed.length > maxChangesAtStartup)
     ) {
       subscriber.snapshot = { revision: image.revision, remaining: snapshotRecords(image) };
-      return sendSnapshot(subscriber, subscriber.snapshot);
+      return yield* sendSnapshot(subscriber, subscriber.snapshot);
     }
     for (const change of missed) {
       if (!subscriber.hasCredit) return;
@@ -145,6 +162,8 @@ interface Subscriber {
   /** Must be sent completely before any further change. */
   snapshot: SnapshotTransfer | undefined;
   hasCredit: boolean;
+  /** Sends what the subscriber lacks, as far as its credit allows. */
+  readonly publish: () => void;
 }
 
 /** A partially sent snapshot. It reads from an immutable image, so it stays consistent. */
@@ -154,10 +173,10 @@ interface SnapshotTransfer {
 }
 
 /** Sends frames while there is credit. A whole snapshot may exceed the link's buffer. */
-function sendSnapshot(
+function* sendSnapshot(
   subscriber: Subscriber,
   { revision: position, remaining }: SnapshotTransfer,
-): void {
+): Steps {
   let isLast = false;
   while (subscriber.hasCredit && !isLast) {
     const parts: Uint8Array[] = [];
@@ -168,6 +187,7 @@ function sendSnapshot(
         const encoded = encodeRecords([next.value]);
         parts.push(encoded);
         bytes += encoded.length;
+        yield 5;
       }
     }
     const header = MetadataFrame.encode({

@@ -11,9 +11,12 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { LogIndex } from '../../proto/model/offset.ts';
+import { beginActivity } from '../../proto/runtime/activity.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { runSliced } from '../../proto/runtime/sliced-work.ts';
+import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import type { ApplyEffect, Effect, PersistEffect, SendEffect } from './core/effects.ts';
 import { type DiskSlack, type Input, type InputBody, type VoterChange } from './core/inputs.ts';
 import { createMember, nextTickAt, step } from './core/raft.ts';
@@ -230,7 +233,14 @@ export class Quorum {
       if (last.index > state.flushedIndex) this.#enqueue({ kind: 'flushed', last });
     }
     this.#send(late);
-    for (const effect of applies) this.#apply(effect);
+    beginActivity('metadata-commit');
+    const slice = new TimeSlice(this.#options.clock, { maxMs: applySliceMs });
+    for (const effect of applies.flatMap(oneEntryEach)) {
+      // A member that has become active must tell its watchers before it serves a request.
+      if (slice.isExhausted && effect.kind === 'committed' && !this.isActive) await slice.yield();
+      if (this.#isStopped) return;
+      this.#apply(effect);
+    }
     for (const { done } of taken) done?.();
     this.#requests.onApplied(this.#stateMachine.appliedIndex);
     this.#maybeSnapshot();
@@ -272,8 +282,14 @@ export class Quorum {
   }
 
   #maybeSnapshot(): void {
-    const taken = this.#stateMachine.maybeSnapshot();
-    if (taken !== undefined) this.#enqueueIfSpace({ kind: 'snapshot-taken', ...taken });
+    const steps = this.#stateMachine.maybeSnapshot();
+    if (steps === undefined) return;
+    runSliced(this.#options.clock, steps).then(
+      (taken) => {
+        if (!this.#isStopped) this.#enqueueIfSpace({ kind: 'snapshot-taken', ...taken });
+      },
+      (caught: unknown) => this.#fail(HighwaterError.from(caught)),
+    );
   }
 
   #notifyWatchers(before: RaftState): void {
@@ -314,6 +330,15 @@ export class Quorum {
   #randomFraction(): number {
     return this.#options.random.below(2 ** 32) / 2 ** 32;
   }
+}
+
+const applySliceMs = 25;
+
+/** Splits a commit, which after a restart covers the whole log since the last snapshot. */
+function oneEntryEach(effect: ApplyEffect): ApplyEffect[] {
+  return effect.kind === 'committed'
+    ? effect.entries.map((entry) => ({ ...effect, entries: [entry] }))
+    : [effect];
 }
 
 /** A step's effects, grouped in the order in which they run. */

@@ -1,6 +1,7 @@
 /** Feeds committed entries to the replicated state machine, and decides when to snapshot it. */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
+import { type Steps } from '../../proto/model/steps.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { Snapshot } from './core/effects.ts';
 import { entryBytes, type LogEntry } from './core/log.ts';
@@ -12,8 +13,8 @@ export interface QuorumStateMachine {
   apply(entries: readonly LogEntry[]): void;
   /** Replaces the state with a snapshot that any member took at `index`. */
   restore(data: Uint8Array, index: LogIndex): void;
-  /** Serializes the whole state. */
-  snapshot(): Uint8Array;
+  /** Serializes the state as of this call. The chunks may be read while further entries are applied. */
+  snapshot(): Iterable<Uint8Array>;
 }
 
 /**
@@ -49,7 +50,8 @@ export class StateMachineDriver {
   restore({ data, index }: Snapshot): void {
     this.#stateMachine.restore(data, index);
     this.#appliedIndex = index;
-    this.#resetCounters(data);
+    this.#snapshotBytes = data.length;
+    this.#resetCounters();
   }
 
   apply(entries: readonly LogEntry[]): void {
@@ -70,11 +72,21 @@ export class StateMachineDriver {
    * its index as the metadata revision, so at any other entry it would report a revision that
    * members replaying the log never reach.
    */
-  maybeSnapshot(): TakenSnapshot | undefined {
+  maybeSnapshot(): Steps<TakenSnapshot> | undefined {
     if (!this.#isDue || !this.#endsWithCommand) return undefined;
-    const data = this.#stateMachine.snapshot();
-    this.#resetCounters(data);
-    return { index: this.#appliedIndex, data, checksum: crc32c(data) };
+    this.#resetCounters();
+    return this.#collect(this.#appliedIndex, this.#stateMachine.snapshot());
+  }
+
+  *#collect(index: LogIndex, chunks: Iterable<Uint8Array>): Steps<TakenSnapshot> {
+    const collected: Uint8Array[] = [];
+    for (const chunk of chunks) {
+      collected.push(chunk);
+      yield chunk.length / 32;
+    }
+    const data = Buffer.concat(collected);
+    this.#snapshotBytes = data.length;
+    return { index, data, checksum: crc32c(data) };
   }
 
   get #isDue(): boolean {
@@ -83,9 +95,8 @@ export class StateMachineDriver {
     return entries >= minEntriesForEarlySnapshot && this.#bytes >= this.#snapshotBytes;
   }
 
-  #resetCounters(snapshot: Uint8Array): void {
+  #resetCounters(): void {
     this.#snapshotIndex = this.#appliedIndex;
-    this.#snapshotBytes = snapshot.length;
     this.#bytes = 0;
   }
 }

@@ -18,6 +18,7 @@ import { replay } from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
+import { beginActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { Decided, EventDraft, Outcome, Rejection } from './core/decision.ts';
@@ -52,9 +53,9 @@ interface QueuedDecision {
   readonly reject: (error: HighwaterError) => void;
 }
 
-/** A batch is closed when it reaches either of these two limits. */
+/** A batch is closed when it reaches either of these two limits. Each node applies it in one tick. */
 const maxBatchDecisions = 1_000;
-const maxBatchBytes = 1024 * 1024;
+const maxBatchBytes = 64 * 1024;
 const maxQueueLength = 10_000;
 
 export class DecisionQueue {
@@ -125,6 +126,7 @@ export class DecisionQueue {
 
   async #runBatch(): Promise<void> {
     const { clock, image } = this.#log;
+    beginActivity('controller-decision');
     const batch = new Batch(image);
     while (batch.count < maxBatchDecisions && !batch.isSealed && !this.#isSliceExhausted) {
       const queue = this.#clusterQueue.length > 0 ? this.#clusterQueue : this.#clientQueue;

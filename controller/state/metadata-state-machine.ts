@@ -58,17 +58,8 @@ export class MetadataStateMachine implements QuorumStateMachine {
     for (const watcher of this.#watchers) watcher.onRestored(this.#image);
   }
 
-  snapshot(): Uint8Array {
-    const chunks: Uint8Array[] = [];
-    let batch: MetadataRecord[] = [];
-    for (const record of snapshotRecords(this.#image)) {
-      batch.push(record);
-      if (batch.length < encodeBatchSize) continue;
-      chunks.push(encodeRecords(batch));
-      batch = [];
-    }
-    chunks.push(encodeRecords(batch));
-    return Buffer.concat(chunks);
+  snapshot(): Iterable<Uint8Array> {
+    return encodeEach(snapshotRecords(this.#image));
   }
 
   #applyCommand(index: LogIndex, bytes: Uint8Array): void {
@@ -87,7 +78,9 @@ export class MetadataStateMachine implements QuorumStateMachine {
   }
 }
 
-const encodeBatchSize = 256;
+function* encodeEach(records: Iterable<MetadataRecord>): Iterable<Uint8Array> {
+  for (const record of records) yield encodeRecords([record]);
+}
 
 function requireSupported(replayed: ReplayResult): MetadataImage {
   const problem = incompatibilityReason(replayed);

@@ -11,12 +11,14 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { RepairStatus } from '../../proto/model/repair.ts';
+import { beginActivity } from '../../proto/runtime/activity.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
+import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import type { EventJournal } from '../events/event-journal.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { AvoidedBrokers } from './core/elections/successor.ts';
 import { DiskBudget, type DiskReport } from './core/repair/disk-budget.ts';
-import { decideRepairs, isRepairDue } from './core/repair/repair.ts';
+import { decideRepairs, isRepairDue, surveyRepairs } from './core/repair/repair.ts';
 import {
   announceRepairs,
   describeRepairs,
@@ -129,9 +131,13 @@ export class RepairMonitor implements MetadataWatcher {
     let isBlocked = false;
     try {
       const disks = await this.#measureDisks(this.#image);
-      // Use the clients' queue, because a scan of all partitions must not delay heartbeats.
+      const survey = await runSliced(
+        clock,
+        surveyRepairs(this.#tracker, this.#image, disks, avoided),
+      );
+      // Use the clients' queue, because repairs must not delay heartbeats.
       const { response, isChange } = await queue.decideForClient((image) =>
-        decideRepairs(this.#tracker, image, disks, avoided),
+        decideRepairs(this.#tracker, image, survey, avoided),
       );
       this.#report(response);
       isBlocked = !isChange && !this.#tracker.mayBeRepairing;
@@ -168,7 +174,8 @@ export class RepairMonitor implements MetadataWatcher {
         reports.set(nodeId, toDiskReport(response));
       });
     await Promise.allSettled(calls);
-    return new DiskBudget(image, reports);
+    beginActivity('automatic-repair');
+    return runSliced(this.#options.clock, DiskBudget.create(image, reports));
   }
 }
 

@@ -27,6 +27,7 @@ import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts
 import { readQueueSettings } from '../model/queue-settings.ts';
 import { hasLimits, type Quota } from '../model/quotas.ts';
 import { isSameConfig } from '../model/setting.ts';
+import { runToEnd, type Steps } from '../model/steps.ts';
 import { inheritedDefaults } from '../model/topic-defaults.ts';
 import { readTopicSettings } from '../model/topic-settings.ts';
 import { type User, validateUser } from '../model/users.ts';
@@ -76,9 +77,18 @@ export function replay(
   revision: Revision,
   records: Iterable<MetadataRecord>,
 ): ReplayResult {
+  return runToEnd(replayInSteps(image, revision, records));
+}
+
+/** Like `replay`, with a step for each record. */
+export function* replayInSteps(
+  image: MetadataImage,
+  revision: Revision,
+  records: Iterable<MetadataRecord>,
+): Steps<ReplayResult> {
   invariant(revision > image.revision, 'changes must be replayed in order, exactly once');
   const draft = openDraft(image, revision);
-  const rejected = replayAll(draft, records);
+  const rejected = yield* replayAll(draft, records);
   return rejected === undefined
     ? { image: sealDraft(draft), rejected }
     : { image: Object.freeze({ ...image, revision }), rejected };
@@ -92,8 +102,16 @@ export function replaySnapshot(
   revision: Revision,
   records: Iterable<MetadataRecord>,
 ): ReplayResult {
+  return runToEnd(replaySnapshotInSteps(revision, records));
+}
+
+/** Like `replaySnapshot`, with a step for each record. */
+export function* replaySnapshotInSteps(
+  revision: Revision,
+  records: Iterable<MetadataRecord>,
+): Steps<ReplayResult> {
   const draft = openDraft(emptyImage, revision);
-  const rejected = replayAll(draft, records);
+  const rejected = yield* replayAll(draft, records);
   return rejected === undefined
     ? { image: sealDraft(draft), rejected }
     : { image: emptyImage, rejected: { ...rejected, isUnreadable: true } };
@@ -113,14 +131,15 @@ export function incompatibilityReason({ image, rejected }: ReplayResult): string
 }
 
 /** Applies records until one is rejected. */
-function replayAll(
+function* replayAll(
   draft: ImageDraft,
   records: Iterable<MetadataRecord>,
-): RejectedChange | undefined {
+): Steps<RejectedChange | undefined> {
   let index = 0;
   for (const record of records) {
     const rejected = replayRecord(draft, record, index++);
     if (rejected !== undefined) return rejected;
+    yield 5;
   }
   return undefined;
 }

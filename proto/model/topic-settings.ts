@@ -299,16 +299,23 @@ export function explicitTopicSetting(
   return config.get(name);
 }
 
+/** Each setting's last value. A new default has every topic read again, and they differ in few settings. */
+const lastParsed = new Map<TopicSettingName, { given: string | undefined; value: unknown }>();
+
 /** Parses one setting of a topic's config. A missing or invalid value gets the default. */
 export function readTopicSetting<Name extends TopicSettingName>(
   config: ReadonlyMap<string, string>,
   name: Name,
 ): TopicSettingValue<Name> {
-  const { type, default: fallback } = definitions[name];
   const given = config.get(name);
+  const last = lastParsed.get(name);
+  if (last !== undefined && last.given === given) return last.value as TopicSettingValue<Name>;
+  const { type, default: fallback } = definitions[name];
   const text = given === undefined ? undefined : normalizeSetting(definitions[name], given);
   const isValid = text !== undefined && isValidSetting(type, text);
-  return parseSetting(type, isValid ? text : fallback) as TopicSettingValue<Name>;
+  const value = parseSetting(type, isValid ? text : fallback);
+  lastParsed.set(name, { given, value });
+  return value as TopicSettingValue<Name>;
 }
 
 /**
@@ -319,8 +326,9 @@ export function readTopicSettings(
   own: ReadonlyMap<string, string>,
   defaults?: ReadonlyMap<string, string>,
 ): TopicSettings {
-  const config = defaults?.size ? new Map([...defaults, ...own]) : own;
-  const read = <Name extends TopicSettingName>(name: Name) => readTopicSetting(config, name);
+  const sourceOf = (name: TopicSettingName) => (own.has(name) ? own : (defaults ?? own));
+  const read = <Name extends TopicSettingName>(name: Name) =>
+    readTopicSetting(sourceOf(name), name);
   const keepsAll = read('cleanup.policy') === '';
   const limit = (name: RetentionName | `local.${RetentionName}`) =>
     keepsAll || read(name) < 0 ? undefined : read(name);
@@ -358,7 +366,7 @@ export function readTopicSettings(
     throttledFollowers: listItems(read('follower.replication.throttled.replicas')),
     throttledLeaders: listItems(read('leader.replication.throttled.replicas')),
     uncleanRecovery:
-      explicitTopicSetting(config, 'unclean.recovery') === undefined &&
+      explicitTopicSetting(sourceOf('unclean.recovery'), 'unclean.recovery') === undefined &&
       read('unclean.leader.election.enable')
         ? 'longest'
         : read('unclean.recovery'),

@@ -1,6 +1,8 @@
 /** Routes for monitoring systems: `/healthz`, `/readyz` and `/metrics`. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { NodeReadiness } from '../../cluster/readiness.ts';
 import type { MetricsRegistry } from '../../metrics/registry.ts';
@@ -73,21 +75,27 @@ export function serveMetrics(server: HttpServer, scrape: Scrape): void {
 }
 
 /**
- * Shares one scrape among all requests for a view that arrive in the same event-loop tick. A scrape visits
- * every partition, and Node delivers requests back to back without running timers, so hundreds in a
- * row would delay heartbeats until the broker's lease expired.
+ * Runs one scrape of a view at a time, and shares the next among all requests that arrive meanwhile.
+ * A scrape visits every partition, so hundreds at once would starve the node's other background work.
  */
 export function coalesceScrapes(
   registry: MetricsRegistry,
   clock: Clock,
 ): (view: MetricsView) => Promise<string> {
   const pending = new Map<string, Promise<string>>();
+  const scrapes = new FairQueue<string>(1);
   return ({ key, isVisible }) => {
+    const caller = {
+      soon: (callback: () => void) => clock.soon(callback),
+      signal: new AbortController().signal,
+    };
     const next =
       pending.get(key) ??
-      yieldToEventLoop(clock).then(() => {
+      scrapes.run(key, caller, async () => {
+        await yieldToEventLoop(clock);
         pending.delete(key);
-        return registry.render(isVisible);
+        beginActivity('metrics-scrape');
+        return registry.render(isVisible, clock);
       });
     pending.set(key, next);
     return next;

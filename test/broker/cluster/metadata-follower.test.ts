@@ -5,6 +5,7 @@ import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { encodeRecords, type MetadataRecord, record } from '../../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { producerId } from '../../../proto/model/ids.ts';
 import type { LinkStream } from '../../../proto/runtime/link.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
@@ -113,6 +114,20 @@ describe('MetadataFollower', () => {
     follower.onCommitted(follower.image.revision);
     await world.time.advance(1_000);
     expect(contacted).toEqual([1, 2, 1]);
+    follower.close();
+    await world.close();
+  });
+
+  it('publishes only the complete image of a snapshot that takes several ticks', async () => {
+    const filler = Array.from({ length: 2_500 }, (_, first) =>
+      record('producerIdsAllocated', { first: producerId(first), count: 1 }),
+    );
+    const { world, follower, images } = await followSnapshot(
+      [...snapshotRecords(image), ...filler],
+      0,
+    );
+    await world.until(() => images.length > 0);
+    expect(images.map(({ nextProducerId }) => nextProducerId)).toEqual([2_500]);
     follower.close();
     await world.close();
   });

@@ -7,6 +7,7 @@ import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { runToEnd } from '../../../proto/model/steps.ts';
 import { after, clusterOf, state, uuid } from '../../proto/metadata/metadata-builders.ts';
 import { countCalls } from '../../support/count-calls.ts';
 
@@ -59,9 +60,9 @@ describe('web console cluster view', () => {
     const full = after(empty, ...created);
     const deleted = topics.slice(1).map((id) => record('topicDeleted', { topicId: id }));
     const [beforeDelete, afterDelete] = [sampleOf(full), sampleOf(after(full, ...deleted))];
-    expect(rows.delta(beforeDelete).replicas).toHaveLength(20_000);
+    expect(runToEnd(rows.delta(beforeDelete)).replicas).toHaveLength(20_000);
     const steps = countMapSteps(() =>
-      expect(rows.delta(afterDelete).deletedTopics).toHaveLength(1_999),
+      expect(runToEnd(rows.delta(afterDelete)).deletedTopics).toHaveLength(1_999),
     );
     expect(rows.snapshot(afterDelete).replicas).toHaveLength(10);
     expect(steps).toBeLessThan(10 * topics.length);
@@ -77,7 +78,10 @@ describe('web console cluster view', () => {
       ],
     });
     const page = emptyState();
-    applyMessage(page, new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed))));
+    applyMessage(
+      page,
+      runToEnd(new ClusterRows().delta(sampleOf(after(clusterOf(1, 2, 3), mixed)))),
+    );
     expect(page.ordered.map(partitionHealth)).toEqual(['in-sync', 'under-min-isr']);
   });
 
@@ -99,7 +103,7 @@ describe('web console cluster view', () => {
     );
     const rows = new ClusterRows();
     const page = emptyState();
-    for (const image of [small, grown]) applyMessage(page, rows.delta(sampleOf(image)));
+    for (const image of [small, grown]) applyMessage(page, runToEnd(rows.delta(sampleOf(image))));
     expect(page.ordered.map(({ replicas }) => replicas.size)).toEqual([1, 1]);
   });
 });

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { MetricsRegistry } from '../../../broker/metrics/registry.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 
 describe('MetricsRegistry', () => {
   it('renders counters, labelled gauges and histograms in the Prometheus text format', async () => {
@@ -28,5 +29,14 @@ describe('MetricsRegistry', () => {
     const registry = new MetricsRegistry();
     registry.counter('a', 'First.', () => 0);
     expect(() => registry.gauge('a', 'Second.', () => 0)).toThrow('registered twice');
+  });
+
+  it('reads slow metrics in different ticks', async () => {
+    const registry = new MetricsRegistry();
+    let reads = 0;
+    for (const name of ['a', 'b', 'c']) registry.gauge(name, 'Takes 50 ms.', () => ++reads);
+    const rendering = registry.render(undefined, { ...nodeClock, now: () => 50 * reads });
+    expect(reads).toBe(1);
+    expect(await rendering).toContain('c 3');
   });
 });

@@ -7,6 +7,7 @@ import { recoveryRevisionJump } from '../../../proto/metadata/quorum-recovery.ts
 import { record } from '../../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
+import { allBrokers } from '../../../proto/model/broker-settings.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch, revision } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
@@ -473,5 +474,32 @@ describe('ReplicaManager on a full disk', () => {
     await world.run(manager.settled());
     expect([...world.directory.keys()]).toEqual([]);
     manager.stop();
+  });
+
+  it('passes a new cluster-wide default to its replicas over several ticks', async () => {
+    const { world, manager } = await createManager();
+    const partitions = Array.from({ length: 100 }, (_, at) =>
+      state([1, 2, 3], { partition: partitionNumber(at) }),
+    );
+    const topics = Array.from({ length: 6 }, (_, at) =>
+      record('topicCreated', {
+        topicId: topicId(uuid(500 + at)),
+        name: `t${at}`,
+        isInternal: false,
+        config: new Map(),
+        partitions,
+      }),
+    );
+    const before = after(clusterOf(1, 2, 3), ...topics);
+    await world.run(manager.start(before));
+    const updated = () =>
+      [...manager.replicas()].filter(
+        (replica) => replica.state.metadata?.settings.maxLagTimeMs === 12_345,
+      ).length;
+    const config = new Map([['replica.lag.time.max.ms', '12345']]);
+    manager.apply(after(before, record('brokerConfigChanged', { broker: allBrokers, config })));
+    expect(updated()).toBeLessThan(600);
+    await world.settle();
+    expect(updated()).toBe(600);
   });
 });

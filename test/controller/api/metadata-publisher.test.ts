@@ -15,10 +15,10 @@ import { loneController } from '../lone-controller.ts';
 
 /** A broker that has not started to follow yet. */
 async function createSubscriber(
+  world: ReturnType<typeof createMemoryWorld>,
   publisher: MetadataPublisher,
   onImage: MetadataFollowerOptions['onImage'],
 ) {
-  const world = createMemoryWorld();
   const [controller, broker] = [await world.node(1), await world.node(2)];
   publisher.serve(controller.endpoint);
   const follower = new MetadataFollower({
@@ -29,13 +29,17 @@ async function createSubscriber(
     onImage,
     onUnreadable() {},
   });
-  return { world, follower };
+  return follower;
 }
 
 describe('MetadataPublisher', () => {
   it('sends a snapshot to a starting broker but every change to a reconnecting one', async () => {
     const stateMachine = new MetadataStateMachine(silentLogger);
-    const publisher = new MetadataPublisher(stateMachine, silentLogger);
+    const world = createMemoryWorld();
+    const publisher = new MetadataPublisher(stateMachine, {
+      logger: silentLogger,
+      clock: world.time.clock,
+    });
     const { log } = loneController(stateMachine);
     const changes = 2_000;
     const commitChanges = async (): Promise<void> => {
@@ -45,7 +49,7 @@ describe('MetadataPublisher', () => {
       }
     };
     const seen: number[] = [];
-    const { world, follower } = await createSubscriber(publisher, (image) =>
+    const follower = await createSubscriber(world, publisher, (image) =>
       seen.push(image.nextProducerId),
     );
     await commitChanges();
@@ -73,10 +77,14 @@ describe('MetadataPublisher', () => {
       const topic = { topicId: topicId(uuid(100 + i)), name: `t${i}`, isInternal: false };
       await log.propose(encodeRecords([record('topicCreated', { ...topic, config, partitions })]));
     }
-    const publisher = new MetadataPublisher(stateMachine, silentLogger);
+    const world = createMemoryWorld();
+    const publisher = new MetadataPublisher(stateMachine, {
+      logger: silentLogger,
+      clock: world.time.clock,
+    });
     publisher.onRestored(stateMachine.image);
     const seen: number[] = [];
-    const { world, follower } = await createSubscriber(publisher, (image) =>
+    const follower = await createSubscriber(world, publisher, (image) =>
       seen.push(image.topics.size),
     );
     world.network.setDefaultDelay({ latencyMs: 10, jitterMs: 0 });

@@ -2,11 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { StateMachineDriver } from '../../../controller/raft/state-machine.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
+import { runToEnd } from '../../../proto/model/steps.ts';
 
 /** Applies 100-byte entries to a state of constant size, and returns the snapshot indexes. */
 function snapshotIndexes(stateBytes: number, entries: number): number[] {
   const data = new Uint8Array(stateBytes);
-  const stateMachine = { apply() {}, restore() {}, snapshot: () => data };
+  const stateMachine = { apply() {}, restore() {}, snapshot: () => [data] };
   const driver = new StateMachineDriver(stateMachine, snapshotSizes.everyBytes);
   const head = { index: logIndex(0), term: term(1), voters: [], bytes: stateBytes, checksum: 0 };
   driver.restore({ ...head, data });
@@ -14,7 +15,8 @@ function snapshotIndexes(stateBytes: number, entries: number): number[] {
   const taken: number[] = [];
   for (let index = 1; index <= entries; index++) {
     driver.apply([{ index: logIndex(index), term: term(1), body }]);
-    const snapshot = driver.maybeSnapshot();
+    const steps = driver.maybeSnapshot();
+    const snapshot = steps && runToEnd(steps);
     if (snapshot !== undefined) taken.push(snapshot.index);
   }
   return taken;

@@ -30,9 +30,9 @@ export class HashMachine implements QuorumStateMachine {
   }
 
   /** Padded, so that a snapshot takes several chunks. */
-  snapshot(): Uint8Array {
+  snapshot(): Uint8Array[] {
     const data = Buffer.alloc(300, 7);
     data.writeUInt32BE(this.hash);
-    return data;
+    return [data];
   }
 }

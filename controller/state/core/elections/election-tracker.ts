@@ -76,6 +76,9 @@ export interface ElectionTracker {
   graceEndsMs: number;
 }
 
+/** A broker takes over all the partitions that it wins in one change within one tick. */
+const maxElectedPerChange = 1_000;
+
 export interface OpenElection {
   readonly topicId: TopicId;
   readonly partition: PartitionNumber;
@@ -372,6 +375,11 @@ export function decideElections(
   const events: EventDraft[] = [];
   let topic: TopicImage | undefined;
   for (const election of candidates) {
+    if (records.length >= maxElectedPerChange) {
+      // The maintenance that follows this change decides the rest.
+      elections.lastEvaluatedMs = -Infinity;
+      break;
+    }
     if (topic?.topicId !== election.topicId) topic = image.topics.get(election.topicId);
     const evaluated = evaluateOpenElection(elections, { image, topic }, election, nowMs);
     if (evaluated === undefined) continue;

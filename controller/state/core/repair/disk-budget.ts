@@ -4,6 +4,7 @@
  */
 import type { HostedPartition, MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../../proto/model/ids.ts';
+import { type Steps } from '../../../../proto/model/steps.ts';
 
 export interface DiskReport {
   /** Free space above the reserve. */
@@ -24,21 +25,36 @@ export class DiskBudget {
   /** The bytes still to be copied to each machine, whose brokers may share a disk. */
   readonly #incoming = new Map<string | NodeId, number>();
 
+  private constructor(brokers: MetadataImage['brokers'], reports: ReadonlyMap<NodeId, DiskReport>) {
+    this.#brokers = brokers;
+    this.#reports = reports;
+  }
+
   /**
    * @param image The metadata from before the reports were requested. A copy that has finished
    * since then may be missing from them.
    */
-  constructor(image: MetadataImage, reports: ReadonlyMap<NodeId, DiskReport>) {
-    this.#brokers = image.brokers;
-    this.#reports = reports;
-    image.topics.forEach((topic) =>
-      topic.partitions.forEach((partition) => {
-        // Any replica outside the ISR may be copying, for example to refill a replaced disk.
+  static *create(
+    image: MetadataImage,
+    reports: ReadonlyMap<NodeId, DiskReport>,
+  ): Steps<DiskBudget> {
+    const budget = new DiskBudget(image.brokers, reports);
+    for (const topic of image.topics.values()) {
+      // Any replica outside the ISR may be copying, for example to refill a replaced disk.
+      for (const partition of topic.partitions.values())
         for (const node of partition.replicas)
           if (!partition.isr.includes(node) && reports.has(node))
-            this.reserve(node, { topic, partition });
-      }),
-    );
+            budget.reserve(node, { topic, partition });
+      yield topic.partitions.size;
+    }
+    return budget;
+  }
+
+  /** Returns a budget whose reservations do not affect this one. */
+  copy(): DiskBudget {
+    const copy = new DiskBudget(this.#brokers, this.#reports);
+    for (const [machine, bytes] of this.#incoming) copy.#incoming.set(machine, bytes);
+    return copy;
   }
 
   /** The size of the largest in-sync replica. Undefined if none was reported. */

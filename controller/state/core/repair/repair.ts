@@ -9,6 +9,8 @@
  *    adds replicas to it (rule B3.31).
  * 3. The target is healthy, has room, and keeps the machine and rack rules (rule B3.32).
  */
+
+import { deltaBetween } from '../../../../proto/metadata/delta.ts';
 import {
   isDegraded,
   isServing,
@@ -21,6 +23,7 @@ import { mayHostReplica } from '../../../../proto/metadata/machines.ts';
 import type { MetadataRecord } from '../../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
+import { runToEnd, type Steps } from '../../../../proto/model/steps.ts';
 import { type Decided, decided, type EventDraft } from '../decision.ts';
 import type { AvoidedBrokers } from '../elections/successor.ts';
 import { without } from '../partition-state.ts';
@@ -48,15 +51,63 @@ export function isRepairDue(tracker: RepairTracker, image: MetadataImage): boole
   return tracker.afterMs > 0 && hasWork && !isWideOutage(image);
 }
 
-/** Cancels the repairs that should not finish, starts new ones, and says what the rest wait for. */
-export function decideRepairs(
+/** The result of a trial round over all partitions, which takes several ticks. */
+interface RepairSurvey {
+  readonly image: MetadataImage;
+  readonly disks: DiskBudget;
+  readonly progress: RepairProgress;
+  /** The partitions whose repair is running, or could start. */
+  readonly shortlist: ReadonlySet<HostedPartition>;
+}
+
+/** Finds the few partitions that {@link decideRepairs} must look at, and says what the rest wait for. */
+export function* surveyRepairs(
   tracker: RepairTracker,
   image: MetadataImage,
   disks: DiskBudget,
   avoided: AvoidedBrokers,
+): Steps<RepairSurvey> {
+  const round = new RepairRound(tracker, image, disks.copy(), avoided);
+  const { response: progress } = yield* round.decide(allPartitions(image));
+  return { image, disks, progress, shortlist: round.shortlist };
+}
+
+/**
+ * Cancels the repairs that should not finish, and starts new ones. The survey may be outdated, so
+ * every rule is checked again on the current image.
+ */
+export function decideRepairs(
+  tracker: RepairTracker,
+  image: MetadataImage,
+  survey: RepairSurvey,
+  avoided: AvoidedBrokers,
 ): Decided<RepairProgress> {
   if (!isRepairDue(tracker, image)) return decided(new Map());
-  return new RepairRound(tracker, image, disks, avoided).decide();
+  const partitions = currentShortlist(survey, image);
+  tracker.mayBeRepairing = partitions.some(isBeingRepaired);
+  const round = new RepairRound(tracker, image, survey.disks, avoided);
+  return { ...runToEnd(round.decide(partitions)), response: survey.progress };
+}
+
+function* allPartitions(image: MetadataImage): Iterable<HostedPartition> {
+  for (const topic of image.topics.values())
+    for (const partition of topic.partitions.values()) yield { topic, partition };
+}
+
+/** The current state of the shortlist, and of every partition that has changed since the survey. */
+function currentShortlist(survey: RepairSurvey, image: MetadataImage): HostedPartition[] {
+  const unchanged = [...survey.shortlist].flatMap(({ topic: { topicId }, partition }) => {
+    const topic = image.topics.get(topicId);
+    return topic?.partitions.get(partition.partition) === partition ? { topic, partition } : [];
+  });
+  const changed = deltaBetween(survey.image, image).topics.flatMap(({ topic, partitions }) =>
+    partitions.map(({ after }) => ({ topic, partition: after })),
+  );
+  return [...unchanged, ...changed];
+}
+
+function isBeingRepaired({ partition }: HostedPartition): boolean {
+  return partition.isRepair === true && partition.adding.length > 0;
 }
 
 /** A broker that may take a replica, and the number of the other replicas in its rack. */
@@ -67,6 +118,7 @@ interface Candidate {
 
 /** One pass over the partitions. It changes each at most once. */
 class RepairRound {
+  readonly shortlist = new Set<HostedPartition>();
   readonly #tracker: RepairTracker;
   readonly #image: MetadataImage;
   readonly #disks: DiskBudget;
@@ -94,19 +146,23 @@ class RepairRound {
     this.#lost = lostBrokers(tracker, image);
   }
 
-  decide(): Decided<RepairProgress> {
+  *decide(partitions: Iterable<HostedPartition>): Steps<Decided<RepairProgress>> {
     const running: HostedPartition[] = [];
     const damaged: HostedPartition[] = [];
-    this.#image.topics.forEach((topic) =>
-      topic.partitions.forEach((partition) => {
-        if (partition.isRepair && partition.adding.length > 0) running.push({ topic, partition });
-        else if (this.#lost.some((node) => partition.replicas.includes(node)))
-          damaged.push({ topic, partition });
-      }),
-    );
-    this.#tracker.mayBeRepairing = running.length > 0;
-    for (const hosted of running) this.#count(hosted, this.#review(hosted));
-    for (const hosted of damaged.sort(byUrgency)) this.#count(hosted, this.#start(hosted));
+    for (const hosted of partitions) {
+      if (isBeingRepaired(hosted)) running.push(hosted);
+      else if (this.#lost.some((node) => hosted.partition.replicas.includes(node)))
+        damaged.push(hosted);
+      yield 1;
+    }
+    for (const hosted of running) {
+      this.shortlist.add(hosted);
+      this.#count(hosted, this.#review(hosted));
+    }
+    for (const hosted of damaged.sort(byUrgency)) {
+      this.#count(hosted, this.#start(hosted));
+      yield 1;
+    }
     return decided(this.#progress, this.#records, this.#events);
   }
 
@@ -207,6 +263,7 @@ class RepairRound {
   }
 
   #takeSlot(hosted: HostedPartition): 'rebuilding' {
+    this.shortlist.add(hosted);
     this.#running.count++;
     this.#running.bytes += this.#disks.sizeOf(hosted) ?? 0;
     return 'rebuilding';

@@ -143,3 +143,19 @@ describe('range assignor', () => {
     expect([...targets.values()].reduce((sum, target) => sum + target.size, 0)).toBe(14);
   });
 });
+
+it.each(['uniform', 'range'] as const)(
+  'the %s assignor visits a shared subscription once, not once per member',
+  (assignor) => {
+    let reads = 0;
+    const counted = {
+      ...topic('a', 1),
+      get topicId() {
+        reads++;
+        return topicIdFor('a');
+      },
+    };
+    assign(assignor, members(500, [counted]));
+    expect(reads).toBeLessThan(10);
+  },
+);

@@ -4,7 +4,10 @@ import { decideIntent } from '../../../../../controller/state/core/brokers/inten
 import { decided, type Outcome } from '../../../../../controller/state/core/decision.ts';
 import { decideReassignment } from '../../../../../controller/state/core/reassignment.ts';
 import { DiskBudget } from '../../../../../controller/state/core/repair/disk-budget.ts';
-import { decideRepairs } from '../../../../../controller/state/core/repair/repair.ts';
+import {
+  decideRepairs,
+  surveyRepairs,
+} from '../../../../../controller/state/core/repair/repair.ts';
 import { describeRepairs } from '../../../../../controller/state/core/repair/repair-status.ts';
 import {
   advanceRepairClock,
@@ -14,6 +17,7 @@ import {
 import { deltaBetween } from '../../../../../proto/metadata/delta.ts';
 import { record } from '../../../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../../../proto/model/ids.ts';
+import { runToEnd } from '../../../../../proto/model/steps.ts';
 import { DecisionWorld } from '../../decision-world.ts';
 
 const delayMs = 1_000;
@@ -73,10 +77,14 @@ class RepairWorld extends DecisionWorld {
   }
 
   /** Lets time pass and runs a round. Checks the targets, and the reasons that operators see. */
-  expectAfter(ms: number, adding: readonly number[], reason = /^/): void {
+  expectAfter(ms: number, adding: readonly number[], reason = /^/, afterSurvey?: () => void): void {
     advanceRepairClock(this.#tracker, this.image, ms);
+    const survey = runToEnd(
+      surveyRepairs(this.#tracker, this.image, this.#disks(), this.maintenance.transfers),
+    );
+    afterSurvey?.();
     const progress = this.commit(
-      decideRepairs(this.#tracker, this.image, this.#disks(), this.maintenance.transfers),
+      decideRepairs(this.#tracker, this.image, survey, this.maintenance.transfers),
     );
     equal(this.adding, adding);
     match(JSON.stringify(describeRepairs(this.#tracker, this.image, progress)), reason);
@@ -94,7 +102,7 @@ class RepairWorld extends DecisionWorld {
         const logBytes = held.length * this.partitionBytes;
         return [node, { spareBytes, logBytes, sizes: new Map([[topicId, sizes]]) }] as const;
       });
-    return new DiskBudget(this.image, new Map(reports));
+    return runToEnd(DiskBudget.create(this.image, new Map(reports)));
   }
 }
 
@@ -108,6 +116,15 @@ export const repairRules: Readonly<Record<string, () => void>> = {
     equal(world.partition('t').replicas, [1, 2, 4, 3]);
     world.propose(world.proposal('t', [1, 2, 4]));
     equal(world.partition('t').replicas, [1, 2, 4]);
+    equal(world.partition('t').isRepair, undefined);
+  },
+  'starts nothing for a broker that has returned since the survey'() {
+    const world = new RepairWorld();
+    world.expectAfter(delayMs, [], /^/, () => world.heartbeat(3));
+  },
+  'keeps a reassignment that began after the survey'() {
+    const world = new RepairWorld();
+    world.expectAfter(delayMs, [4], /^/, () => world.reassign(4, 2, 1));
     equal(world.partition('t').isRepair, undefined);
   },
   'can be turned off'() {
