@@ -91,7 +91,7 @@ export const repairMutants: readonly Mutant[] = [
     patches: [
       {
         file: planner,
-        find: 'partition.isRepair && partition.adding.length > 0',
+        find: 'partition.isRepair === true && partition.adding.length > 0',
         replace: 'partition.adding.length > 0',
       },
     ],

@@ -10,6 +10,7 @@
 import { groupBy } from '../../../../proto/model/group-by.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
+import { Queue } from '../../../../proto/model/queue.ts';
 import {
   type AssignorName,
   type PartitionKey,
@@ -105,8 +106,13 @@ interface Assignee {
   /** The position in name order, which breaks ties. */
   readonly rank: number;
   readonly topicIds: ReadonlySet<string>;
-  /** Assigned partitions by topic ID. No set is empty. */
-  assigned: Map<string, Set<PartitionKey>>;
+  /** Assigned partitions by topic ID. No queue is empty. */
+  readonly assigned: Map<string, Queue<PartitionKey>>;
+  /**
+   * The assigned topics, in the order in which they are offered to others. These are queues because
+   * repeatedly taking the first item of a Map or Set takes quadratic time.
+   */
+  readonly offered: Queue<string>;
   load: number;
 }
 
@@ -125,7 +131,7 @@ function assignUniform(candidates: readonly Candidate[]): Targets {
     const { topics } = candidate;
     const topicIds = idSets.get(topics) ?? new Set(topics.map(({ topicId }) => topicId));
     idSets.set(topics, topicIds);
-    return { candidate, rank, topicIds, assigned: new Map(), load: 0 };
+    return { candidate, rank, topicIds, assigned: new Map(), offered: new Queue(), load: 0 };
   });
   const cohorts = groupBy(assignees, ({ candidate }) => candidate.topics);
   const topics = byTopic(cohorts);
@@ -147,23 +153,40 @@ function assignUniform(candidates: readonly Candidate[]): Targets {
   return new Map(
     assignees.map(({ candidate, assigned }) => [
       candidate.memberId,
-      new Set([...assigned.values()].flatMap((keys) => [...keys])),
+      new Set([...assigned.values()].flatMap((keys) => keys.slice())),
     ]),
   );
 }
 
 function addPartition(to: Assignee, topicId: string, key: PartitionKey): void {
-  const keys = to.assigned.get(topicId);
-  if (keys === undefined) to.assigned.set(topicId, new Set([key]));
-  else keys.add(key);
+  if (!to.assigned.has(topicId)) {
+    to.assigned.set(topicId, new Queue());
+    to.offered.push(topicId);
+  }
+  to.assigned.get(topicId)?.push(key);
   to.load++;
 }
 
-function removePartition(from: Assignee, topicId: string, key: PartitionKey): void {
+function takePartition(from: Assignee, topicId: string): PartitionKey {
   const keys = from.assigned.get(topicId);
-  keys?.delete(key);
-  if (keys?.size === 0) from.assigned.delete(topicId);
+  const key = keys?.shift();
+  invariant(key !== undefined, 'an assigned topic must have at least one partition');
+  if (keys?.length === 0) {
+    from.assigned.delete(topicId);
+    withdraw(from.offered, topicId);
+  }
   from.load--;
+  return key;
+}
+
+/** Removes a topic, in time proportional to its distance from the front. */
+function withdraw(offered: Queue<string>, topicId: string): void {
+  let carried = offered.shift();
+  for (let at = 0; carried !== undefined && carried !== topicId; at++) {
+    const next = offered.at(at);
+    offered.set(at, carried);
+    carried = next;
+  }
 }
 
 /** Restores each member's previous partitions that it still subscribes to, and returns them by topic. */
@@ -223,8 +246,11 @@ interface MoveSearch {
 
 function balance(assignees: readonly Assignee[]): void {
   // Move from large topics first. Small topics cannot be shared, and would use up the moves.
-  for (const assignee of assignees)
-    assignee.assigned = new Map([...assignee.assigned].sort(([, a], [, b]) => b.size - a.size));
+  for (const { assigned, offered } of assignees) {
+    offered.clear();
+    for (const [topicId] of [...assigned].sort(([, a], [, b]) => b.length - a.length))
+      offered.push(topicId);
+  }
   const search = {
     donors: assignees.toSorted(mostLoadedFirst),
     remainingTopics: maxSearchedTopics,
@@ -249,12 +275,9 @@ function moveOnePartition(recipient: Assignee, search: MoveSearch): boolean {
     if (donor.load < recipient.load + 2 || search.remainingTopics <= 0) break;
     const topicId = mostSkewedTopic(donor, recipient, search);
     if (topicId === undefined) continue;
-    const [key] = donor.assigned.get(topicId) ?? [];
-    invariant(key !== undefined, 'an assigned topic must have at least one partition');
     for (const each of [donor, recipient])
       donors.splice(sortedIndex(donors, each, mostLoadedFirst), 1);
-    removePartition(donor, topicId, key);
-    addPartition(recipient, topicId, key);
+    addPartition(recipient, topicId, takePartition(donor, topicId));
     for (const each of [donor, recipient])
       donors.splice(sortedIndex(donors, each, mostLoadedFirst), 0, each);
     return true;
@@ -271,20 +294,27 @@ function mostSkewedTopic(
   recipient: Assignee,
   search: MoveSearch,
 ): string | undefined {
-  const compared: [string, Set<PartitionKey>][] = [];
-  for (const entry of donor.assigned) {
+  const { assigned, offered } = donor;
+  const compared: string[] = [];
+  for (let at = 0; at < offered.length && compared.length < maxComparedTopics; at++) {
+    const topicId = offered.at(at) ?? '';
     search.remainingTopics--;
-    if (recipient.topicIds.has(entry[0])) compared.push(entry);
-    if (compared.length === maxComparedTopics) break;
+    if (recipient.topicIds.has(topicId)) compared.push(topicId);
   }
+  const shared: string[] = [];
   let best: { readonly topicId: string; readonly surplus: number } | undefined;
-  for (const [topicId, keys] of compared) {
-    const surplus = keys.size - (recipient.assigned.get(topicId)?.size ?? 0);
+  for (const topicId of compared) {
+    const surplus =
+      (assigned.get(topicId)?.length ?? 0) - (recipient.assigned.get(topicId)?.length ?? 0);
     if (best === undefined || surplus > best.surplus) best = { topicId, surplus };
-    if (surplus > 0) continue;
-    // This topic is already shared. Rotate it to the end, so that the next move compares others.
-    donor.assigned.delete(topicId);
-    donor.assigned.set(topicId, keys);
+    if (surplus <= 0) shared.push(topicId);
+  }
+  // Rotate the topics that are already shared to the end, so that the next move compares others.
+  for (const topicId of shared) {
+    // One that is about to lose its last partition is cheaper to withdraw from where it is.
+    if (topicId === best?.topicId && assigned.get(topicId)?.length === 1) continue;
+    withdraw(offered, topicId);
+    offered.push(topicId);
   }
   return best?.topicId;
 }

@@ -412,7 +412,7 @@ describe('group coordinator limits', () => {
     other.shard.join('more', joinRequest('m1', ['a']), new FakeConnection());
     await other.time.advance(1);
     const { time, log: read, shard } = await loadShard([...log.batches, ...other.log.batches]);
-    expect(await shard.readAll(({ group }) => group)).toHaveLength(limits.maxShardGroups + 1);
+    expect([...shard.peekAll()]).toHaveLength(limits.maxShardGroups + 1);
     shard.join('more', joinRequest('m2', ['a']), new FakeConnection());
     const committed = shard.commit('g0', commitRequest('', -1, 2));
     await time.advance(1);

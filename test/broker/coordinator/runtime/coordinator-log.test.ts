@@ -1,6 +1,7 @@
 /** Runs a group shard on a real replica's log. */
 
 import { describe, expect, it } from 'vitest';
+import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { PartitionCoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
@@ -16,7 +17,7 @@ import { startManagedLeader } from '../../replication/support/manager-fixture.ts
 import { startReplica } from '../../replication/support/replica-fixture.ts';
 import { scriptedLeader } from '../../replication/support/scripted-leader.ts';
 import { batch } from '../../storage/batches.ts';
-import { imageWithTopics, joinRequest } from '../group/group-builders.ts';
+import { imageWithTopics, joinRequest, topicIdFor } from '../group/group-builders.ts';
 import { commitRequest, FakeConnection, key } from '../group/shard-fixture.ts';
 
 const image = imageWithTopics({ a: 4 });
@@ -148,6 +149,27 @@ describe('a group coordinator backed by a real partition log', () => {
     });
     expect(batches).toHaveLength(20);
     expect(retainedBytes(batches)).toBeLessThanOrEqual(2 * totalLength(batches));
+  });
+
+  it('yields to the event loop within a batch of many records', async () => {
+    const { world, driver, coordinate } = await replica();
+    const shard = await coordinate(1, [1]);
+    const commit = commitRequest('', -1, 7);
+    const offsets = Array.from({ length: 6_000 }, (_, at) =>
+      commit.offsets.map((entry) => ({ ...entry, partition: partitionKey(topicIdFor('a'), at) })),
+    ).flat();
+    await world.run(shard.commit('g', { ...commit, offsets }));
+    let [records, inFirstTick] = [0, 0];
+    const loaded = new PartitionCoordinatorLog(driver, leaderEpoch(1), world.clock).load(() => {
+      if (records++ === 0)
+        world.clock.soon(() => {
+          inFirstTick = records;
+        });
+    });
+    await world.run(loaded);
+    await world.settle();
+    expect(records).toBeGreaterThanOrEqual(6_000);
+    expect(inFirstTick).toBeLessThanOrEqual(5_000);
   });
 
   it('yields to the event loop while loading a long log from memory', async () => {

@@ -38,6 +38,17 @@ import {
 } from '../../decision-world.ts';
 
 describe('partition election', () => {
+  it('elects at most 1,000 leaders in one change, and the rest without waiting', () => {
+    const world = new DecisionWorld([1]);
+    world.createTopic('orders', { partitions: 2_100 });
+    world.heartbeat(1, { diskFailing: true });
+    world.restart(1, 2);
+    world.electAll(1);
+    expect(world.image.leaderlessCount).toBe(100);
+    world.settle();
+    expect(world.image.leaderlessCount).toBe(0);
+  });
+
   it('elects the most up-to-date log, by leader epoch first, once all live replicas have reported', () => {
     const world = leaderless();
     world.report('orders', 2, 1, 500);
