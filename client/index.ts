@@ -5,6 +5,7 @@
 
 export type { Acks } from '../proto/model/acks.ts';
 export type { Acl, AclOperation, ResourceType } from '../proto/model/acls.ts';
+export type { StateUsage } from '../proto/model/client-state.ts';
 export {
   type ErrorCode,
   type ErrorOutcome,
@@ -42,7 +43,14 @@ export type {
 } from '../proto/records/record-writer.ts';
 export type { ClientTls } from '../proto/rpc/grpc/connector.ts';
 export type { LogLevel } from '../proto/runtime/logger.ts';
-export type { AclAdmin, AclQuery, AclSpec, QuotaAdmin, UserAdmin } from './admin/access-admin.ts';
+export type {
+  AclAdmin,
+  AclQuery,
+  AclSpec,
+  QuotaAdmin,
+  QuotaUsage,
+  UserAdmin,
+} from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
 export type { RequestOptions } from './admin/admin-calls.ts';
 export type { BlockedLeadership, BlockedReplica } from './admin/blockers.ts';

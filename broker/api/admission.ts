@@ -5,7 +5,12 @@
 
 import { createHash } from 'node:crypto';
 import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
-import { operationsByResourceType, type ResourceType } from '../../proto/model/acls.ts';
+import {
+  operationsByResourceType,
+  principalPrefix,
+  type ResourceType,
+  validatePrincipal,
+} from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { PartitionRef, TopicRef } from '../../proto/model/ids.ts';
@@ -15,6 +20,7 @@ import { attributeActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
+import type { StatePools } from '../cluster/state-pools.ts';
 import type { AccessControl } from '../security/access-control.ts';
 import type { Credentials, Principal } from '../security/authenticator.ts';
 import type { Authorizer, Operation, Resource } from '../security/authorizer.ts';
@@ -29,6 +35,7 @@ export interface AdmissionOptions {
   readonly partitions: HostedPartitions;
   readonly clock: Clock;
   readonly traffic: TrafficStats;
+  readonly statePools: StatePools;
   /** Overrides the defaults in `limits`. */
   readonly limits?: Partial<AdmissionLimits> | undefined;
 }
@@ -68,16 +75,13 @@ export function brokerContext(
 
 export class Admission {
   readonly traffic: TrafficStats;
+  readonly statePools: StatePools;
   readonly quotas: Quotas;
   /**
    * Bytes read for consumers and not yet sent. Views of the tail cache are not counted, because the
    * log owns that memory however many consumers receive it.
    */
   readonly unsentReads: MemoryBudget;
-  /** The number of partitions in fetch sessions. */
-  readonly sessionPartitions = new MemoryBudget();
-  /** Bytes of topic names in metadata subscriptions. */
-  readonly metadataFilters = new MemoryBudget();
   /** Bytes of metadata updates that clients have not read. */
   readonly unsentMetadata = new MemoryBudget();
   readonly #pendingWrites: MemoryBudget;
@@ -100,6 +104,7 @@ export class Admission {
     this.#pauseThreshold = effective.pendingWritesPauseThreshold;
     this.unsentReads = new MemoryBudget(effective.maxUnsentReadBytes);
     this.traffic = options.traffic;
+    this.statePools = options.statePools;
     this.quotas = new Quotas(options);
     this.traffic.trackUnsentReads(this.unsentReads);
   }
@@ -271,6 +276,18 @@ export class Admission {
   /** Calls `listener` when the client may have gained a right, and returns a function that unsubscribes. */
   watchGrants({ principal }: Caller, listener: () => void): () => void {
     return this.#authorizer.watch(principal, 'granted', listener);
+  }
+
+  /**
+   * The principal to charge for what a request creates. A restore names the original owner, which
+   * takes the same permission as changing quotas.
+   */
+  ownerOf(caller: Caller, { owner }: { readonly owner?: string | undefined }): string {
+    if (owner === undefined) return caller.principal.name;
+    this.authorize(caller, 'alter-configs', { kind: 'cluster' });
+    const problem = validatePrincipal(principalPrefix + owner);
+    if (problem !== undefined) throw new HighwaterError('INVALID_REQUEST', problem);
+    return owner;
   }
 
   openPendingWrites({ connection }: Pick<RequestContext, 'connection'>): PendingWrites {

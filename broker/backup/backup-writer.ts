@@ -182,7 +182,11 @@ export class BackupWriter {
 
 /** Takes references to a shard's offsets at one instant, and converts them in slices. */
 async function copyOffsets(shard: GroupShard, clock: Clock): Promise<Omit<OffsetsCopy, 'fence'>> {
-  const groups = await shard.readAll(({ group, offsets }) => ({ group, entries: [...offsets] }));
+  const groups = await shard.readAll(({ group, owner, offsets }) => ({
+    group,
+    owner,
+    entries: [...offsets],
+  }));
   const copiedAtMs = Math.floor(clock.wall());
   const slice = new TimeSlice(clock, { maxItems: 5_000 });
   const offsets: OffsetCopy[] = [];

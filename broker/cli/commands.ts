@@ -126,13 +126,23 @@ export const commands: readonly LazyCommand[] = [
   },
   {
     name: 'quota set',
-    summary: 'Limit the traffic or connections of a user.',
+    summary: 'Limit the traffic, connections or state of a user.',
     load: async () => (await import('../../client/cli/commands/access.ts')).quotaSetCommand,
   },
   {
     name: 'quota list',
     summary: 'List the quotas.',
     load: async () => (await import('../../client/cli/commands/access.ts')).quotaListCommand,
+  },
+  {
+    name: 'quota usage',
+    summary: 'Show how much of its limits each user takes.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).quotaUsageCommand,
+  },
+  {
+    name: 'quota capacity',
+    summary: 'Show or change how much state the cluster holds.',
+    load: async () => (await import('../../client/cli/commands/access.ts')).quotaCapacityCommand,
   },
   {
     name: 'quota delete',

@@ -11,6 +11,8 @@ import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copie
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';
+import { stateHeapSetting } from '../../proto/model/broker-settings.ts';
+import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, type Revision } from '../../proto/model/offset.ts';
@@ -124,6 +126,7 @@ export class ClientRestoreTarget implements RestoreTarget {
       group,
       memberId: '',
       generation: 0,
+      owner: copies[0]?.owner,
       offsets,
       requestId: context.calls.requestId(),
     };
@@ -169,6 +172,10 @@ export class ClientRestoreTarget implements RestoreTarget {
     const { quotas } = await calls.call(adminService.listQuotas, {}, this.#limits);
     const userNames = new Set(users.map(({ name }) => name));
     const limited = new Set(quotas.map(({ principal }) => principal));
+    // Queues need the room that they had. Their owners' quotas precede them among the records.
+    const capacity = sharedSettings(records).get(stateHeapSetting);
+    if (capacity !== undefined)
+      await this.#client.admin.quotas.setCapacity(Number(capacity), this.#limits);
     for (const { body } of records) {
       if (body?.kind === 'quotaChanged' && !limited.has(body.value.principal))
         await this.#change(adminService.alterQuota, { ...body.value, validateOnly: false });
@@ -178,12 +185,16 @@ export class ClientRestoreTarget implements RestoreTarget {
           set: body.value.credentials,
           remove: [],
         });
-      if (body?.kind === 'groupConfigChanged') await this.#configureGroup(body.value);
+      if (body?.kind === 'groupConfigChanged')
+        await this.#configureGroup(body.value).catch((caught: unknown) => {
+          if (!isOverStateQuota(caught)) throw caught;
+          onMissing(`the settings of group "${body.value.group}": ${caught.message}`);
+        });
       if (body?.kind === 'queueChanged')
         await this.#createQueue(body.value).catch((caught: unknown) => {
           const { code, message } = HighwaterError.from(caught);
           // A queue can outlive its topics, but cannot be created without them.
-          if (code !== 'UNKNOWN_TOPIC') throw caught;
+          if (code !== 'UNKNOWN_TOPIC' && !isOverStateQuota(caught)) throw caught;
           onMissing(`queue "${body.value.name}": ${message}`);
         });
     }
@@ -202,11 +213,15 @@ export class ClientRestoreTarget implements RestoreTarget {
   }
 
   /** Keeps the settings of a group that already has some. */
-  async #configureGroup({ group, config }: RecordValue<'groupConfigChanged'>): Promise<void> {
+  async #configureGroup({
+    group,
+    config,
+    owner,
+  }: RecordValue<'groupConfigChanged'>): Promise<void> {
     const { calls } = this.#client.context;
     const current = await calls.call(adminService.describeGroupConfig, { group }, this.#limits);
     if (current.config.size === 0)
-      await this.#change(adminService.alterGroup, { group, set: config, reset: [] });
+      await this.#change(adminService.alterGroup, { group, set: config, owner, reset: [] });
   }
 
   async #topicDefaults(): Promise<Map<string, string>> {
@@ -219,7 +234,12 @@ export class ClientRestoreTarget implements RestoreTarget {
   }
 
   /** Unlike CreateQueue, this adds no default settings. */
-  async #createQueue({ name, config, routeOwner }: RecordValue<'queueChanged'>): Promise<void> {
+  async #createQueue({
+    name,
+    config,
+    routeOwner,
+    owner,
+  }: RecordValue<'queueChanged'>): Promise<void> {
     const unchanged = { name, set: new Map<string, string>(), reset: [] };
     await this.#change(queueService.alterQueue, unchanged).catch((error: unknown) => {
       if (HighwaterError.from(error).code !== 'UNKNOWN_QUEUE') throw error;
@@ -228,6 +248,7 @@ export class ClientRestoreTarget implements RestoreTarget {
         set: config,
         createIfMissing: true,
         routeOwner,
+        owner,
       });
     });
   }

@@ -116,7 +116,7 @@ interface AdminChanges {
     validateOnly?: boolean | undefined;
   }>;
   alterBroker: Change<SettingChanges & { nodeId?: NodeId | undefined }>;
-  alterGroup: Change<Omit<SettingChanges, 'lists'> & { group: string }>;
+  alterGroup: Change<Omit<SettingChanges, 'lists'> & { group: string; owner?: string | undefined }>;
   alterAcls: Change<
     { add: readonly UncheckedAcl[]; remove: readonly UncheckedAcl[] },
     { changed: number }
@@ -128,12 +128,14 @@ interface AdminChanges {
     config: ReadonlyMap<string, string>;
     validateOnly: boolean;
     routeOwner?: RouteOwner | undefined;
+    owner?: string | undefined;
   }>;
   alterQueue: Change<
     Omit<SettingChanges, 'lists'> & {
       name: string;
       createIfMissing?: boolean | undefined;
       routeOwner?: RouteOwner | undefined;
+      owner?: string | undefined;
     }
   >;
   deleteQueue: Change<{ name: string }>;

@@ -21,6 +21,7 @@ import { ControllerClient } from '../cluster/controller-client.ts';
 import { MetadataCache } from '../cluster/metadata-cache.ts';
 import type { NodeAgent } from '../cluster/node-agent.ts';
 import type { AdvertisedAddresses } from '../cluster/registration.ts';
+import { StatePools } from '../cluster/state-pools.ts';
 import { type GroupState, groupType } from '../coordinator/group/core/group-state.ts';
 import {
   createGroupCoordinator,
@@ -95,6 +96,7 @@ export class BrokerRole {
   readonly metadata: MetadataCache;
   readonly traffic = new TrafficStats();
   readonly tiering: TieringManager;
+  readonly statePools: StatePools;
   #replicaManager: ReplicaManager | undefined;
   #groups: GroupCoordinator | undefined;
   #transactions: TransactionCoordinator | undefined;
@@ -106,7 +108,13 @@ export class BrokerRole {
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
     const { runtime, endpoint, nodeId } = options;
-    const { clock, logger, bootId } = runtime;
+    const { clock, logger, bootId, heapBytes } = runtime;
+    this.statePools = new StatePools({
+      clock,
+      logger,
+      heapBytes,
+      image: () => this.metadata.image,
+    });
     this.#cluster = new ClusterMember(
       { ...options, clock, logger, bootId },
       {
@@ -254,6 +262,7 @@ export class BrokerRole {
       leaders: new LeaderClient(peers),
       calls,
       traffic: this.traffic,
+      statePools: this.statePools,
       ...coordinators,
       coordinators: this.coordinators(),
       random: runtime.random,
@@ -300,6 +309,7 @@ export class BrokerRole {
       logger: runtime.logger,
       image: () => this.metadata.image,
       replicas: () => this.#replicaManager,
+      statePools: this.statePools,
       watchImage: (listener) => this.metadata.watch(listener),
       createTopic: (topic) =>
         controller.createInternalTopic(runtime.resizeInternalTopic?.(topic) ?? topic),

@@ -5,6 +5,7 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
 import {
   createTcpNetwork,
@@ -69,6 +70,8 @@ export interface NodeRuntime {
   createHttpServer(): HttpServer;
   /** The kernel's boot ID. If it has changed, unflushed data in the page cache was lost. */
   readonly bootId: string;
+  /** The limit of the JavaScript heap. A small one lowers the limits on client state. */
+  readonly heapBytes?: number;
   /** Compresses and decompresses large batches. Without it, that happens on the event loop. */
   readonly inspectionWorker?: InspectionWorker;
   /** The bucket for tiered topics and backups. Absent without the `remote-storage` setting. */
@@ -169,6 +172,7 @@ export function createNodeRuntime(
     },
     createHttpServer: () => createHttpServer(logger, shares.http, httpTls(certificates, config)),
     bootId: bootId(),
+    heapBytes: getHeapStatistics().heap_size_limit,
     inspectionWorker: new InspectionThreads(),
     logLimits: shares.logs,
     absolutePath: (path) => resolve(path),

@@ -18,6 +18,7 @@ import { addProcessMetrics } from './process-metrics.ts';
 import { addQueueMetrics } from './queue-metrics.ts';
 import { type HistogramData, MetricsRegistry } from './registry.ts';
 import { addReplicationMetrics, keepLargest } from './replication-metrics.ts';
+import { addStateMetrics } from './state-metrics.ts';
 import { addTieringMetrics } from './tiering-metrics.ts';
 import { addTransactionMetrics } from './transaction-metrics.ts';
 
@@ -68,6 +69,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addTieringMetrics(registry, node);
   addTransactionMetrics(registry, node);
   addQueueMetrics(registry, node);
+  addStateMetrics(registry, node);
   addLockMetrics(registry, node);
   addProcessMetrics(registry);
   return registry;

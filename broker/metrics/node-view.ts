@@ -6,6 +6,7 @@ import type { RepairStatus } from '../../proto/model/repair.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { TrafficStats } from '../api/traffic.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';
+import type { StatePools } from '../cluster/state-pools.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LockState } from '../coordinator/lock/core/lock-table.ts';
 import { type AnyCoordinator } from '../coordinator/runtime/coordinator-runtime.ts';
@@ -42,6 +43,7 @@ interface ObservedBroker {
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
   coordinators(): readonly AnyCoordinator[];
+  readonly statePools: StatePools;
   locks(): Iterable<LockState>;
   readonly metadata: {
     readonly activeController: NodeId | undefined;
@@ -97,6 +99,7 @@ export interface NodeView {
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
   coordinators(): readonly AnyCoordinator[];
+  statePools(): StatePools | undefined;
   /** Undefined until the node hosts replicas. */
   maintenance():
     | Pick<LogMaintenance, 'counts' | 'compaction' | 'flushLatency' | 'space'>
@@ -151,6 +154,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     groups: () => broker?.groups() ?? [],
     transactions: () => broker?.transactions(),
     shareLeaders: () => broker?.shareLeaders() ?? [],
+    statePools: () => broker?.statePools,
     maintenance: () => broker?.replicaManager?.maintenance,
     backupLags: () => broker?.backupLags() ?? [],
     isReady,

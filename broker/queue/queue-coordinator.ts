@@ -15,6 +15,7 @@ import {
 } from '../coordinator/runtime/coordinator-runtime.ts';
 import { CoordinatorShard, type ShardOptions } from '../coordinator/runtime/coordinator-shard.ts';
 import {
+  bytesToOpen,
   decideOpen,
   decideReplace,
   decideWrite,
@@ -47,7 +48,7 @@ const topic = {
 export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueCoordinator {
   const { calls, random, image } = options;
   const runtime = new CoordinatorRuntime(
-    { topic, createShard: (shard) => new QueueShard(shard, image) },
+    { topic, stateKind: 'queues', createShard: (shard) => new QueueShard(shard, image) },
     options,
   );
   const shardOf = ({ share }: { readonly share: string }) =>
@@ -59,8 +60,9 @@ export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueC
     blocks: await shardOf(request).read((store) => readBlocks(store, request)),
   }));
   calls.handle(brokerMethods.writeShare, async (request) => {
-    await shardOf(request).change((store) => decideWrite(store, request));
-    return {};
+    const shard = shardOf(request);
+    await shard.change((store) => decideWrite(store, request));
+    return { isFull: shard.isFull(request.share) };
   });
   calls.handle(brokerMethods.replaceShare, async (request) => {
     await shardOf(request).change((store) => decideReplace(store, request));
@@ -97,12 +99,19 @@ class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
 
   async open(request: OpenShareRequest, session: string): Promise<ShareHead> {
     this.checkReady();
+    this.pool.check(request.owner, bytesToOpen(this.state, request), 'new');
     const head = decideOpen(this.state, { ...request, session });
     if (head.position === undefined) return head;
     // The leader may not know yet that the queue was deleted.
     this.#collectedRevision = undefined;
     await this.change(() => [{ kind: 'head', share: request.share, head }]);
     return head;
+  }
+
+  /** Whether a leader must stop reading ahead. Its writes are never refused, because they finish records too. */
+  isFull(share: string): boolean {
+    const head = this.state.heads.get(share);
+    return head !== undefined && this.pool.roomOf(head.owner) <= 0;
   }
 
   read<Result>(select: (store: ShareStore) => Result): Promise<Result> {

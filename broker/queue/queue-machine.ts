@@ -10,12 +10,15 @@ import {
   replayQueueRecord,
   rewindShare,
   type ShareStore,
+  shareCharge,
 } from './core/share-store.ts';
 
 /** The state and record format of `__queues`. */
 export const queueMachine: StateMachine<ShareStore, QueueRecord> = {
-  initialState: () => ({ heads: new Map(), blocks: new Map() }),
+  initialState: () => ({ heads: new Map(), blocks: new Map(), blockBytes: new Map() }),
   replay: replayQueueRecord,
+  chargeOf: (store, record) =>
+    record.kind === 'no-op' ? undefined : shareCharge(store, record.share),
   encode,
   decode,
   describe: (removal) =>

@@ -6,8 +6,8 @@ import type {
 } from '../../proto/generated/highwater/queue/v1/records.ts';
 import type { ListJobsResponse } from '../../proto/generated/highwater/v1/queue.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
-import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
-import { queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { type MetadataImage, type QueueImage } from '../../proto/metadata/image.ts';
+import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
@@ -21,7 +21,7 @@ import { parseShareKey, type SharePosition, shareKey } from './core/share-store.
 import { changeJob, listJobs } from './share-jobs.ts';
 import type { ShareLeader, ShareStats } from './share-leader.ts';
 import type { ShareLeaders } from './share-leaders.ts';
-import { queueCallTimeoutMs } from './share-session.ts';
+import { listShares, queueCallTimeoutMs } from './share-session.ts';
 
 export interface QueuePartitionStats extends TopicIdPartition, ShareStats {
   /** Set if the leader did not respond. Only `startOffset` and `dead` are known then. */
@@ -160,16 +160,9 @@ export class QueueProgress {
   }
 
   async #list(queue: string) {
-    const { calls, metadata } = this.#options;
+    const { metadata } = this.#options;
     const { queueId } = requireQueue(metadata.image, queue);
-    if (topicNamed(metadata.image, queuesTopic) === undefined) return [];
-    const { shares } = await calls.toCoordinator(
-      queuesTopic,
-      queueId,
-      brokerMethods.listShares,
-      { queueId },
-      readTimeout,
-    );
+    const shares = await listShares(this.#options, queueId);
     return shares
       .map((listing) => ({ ...listing, id: parseShareKey(listing.share) }))
       .filter(({ id }) => metadata.image.topics.has(id.topicId))
@@ -193,6 +186,8 @@ export class QueueProgress {
       await leader.loaded();
       return await use(leader);
     } catch (caught) {
+      // A worker only skips such a partition, but an administrator must not retry.
+      if (isOverStateQuota(caught)) throw caught;
       throw failureToError(shareLeaders.explain(leader, caught));
     }
   }

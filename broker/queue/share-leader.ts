@@ -7,17 +7,18 @@
  */
 
 import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import { StateAccount } from '../../proto/metadata/state-pool.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionRef } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
-import type { BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
+import type { StatePools } from '../cluster/state-pools.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import { type DeliveryPolicy, type Instant, SharePartition } from './core/share-partition.ts';
 import { type ShareId, type SharePosition, startInTopic } from './core/share-store.ts';
@@ -35,8 +36,7 @@ export interface ShareLeaderOptions {
   readonly logs: QueueLogs;
   readonly cache: ChunkCache;
   readonly queueCoordinator: QueueCoordinator;
-  /** The memory of all share partitions on this broker. */
-  readonly memory: MemoryBudget;
+  readonly statePools: StatePools;
   readonly onDropped: (leader: ShareLeader, dropped: DroppedRecords) => void;
   readonly onTaskFailed: (leader: ShareLeader, task: ShareTask, error: HighwaterError) => void;
 }
@@ -63,7 +63,7 @@ export type ShareTask = 'scan' | 'dead-letters' | 'store' | 'age' | 'bucket';
 const MiB = 1024 * 1024;
 /** Scanning pauses here, at about 3.8 million waiting records, or 1.3 million with distinct keys. */
 const maxMemoryBytes = 128 * MiB;
-/** A share partition may use this much even while others have filled the broker's budget. */
+/** A share partition may use this much even while its owner has no room. */
 const guaranteedMemoryBytes = MiB / 16;
 const readAheadRecords = 4_096;
 const readAheadBytes = 4 * MiB;
@@ -84,7 +84,7 @@ export class ShareLeader {
   readonly #closed = new AbortController();
   readonly #session: ShareSession;
   readonly #deadLetters: DeadLetterWriter;
-  readonly #memory: BudgetAccount;
+  readonly #memory: StateAccount;
   readonly #timer: DeadlineTimer;
   readonly #scheduleStep: () => void;
   /** A failed task rests until `retry`. */
@@ -125,7 +125,7 @@ export class ShareLeader {
       metadata,
       log,
     });
-    this.#memory = options.memory.open(queue.queueId);
+    this.#memory = new StateAccount(options.statePools.queueRecords, queue.charge.owner);
     this.#scheduleStep = oncePerTick(clock, () => this.#step());
     this.#timer = new DeadlineTimer(clock, this.#scheduleStep);
     this.#load().catch((caught: unknown) => this.close(HighwaterError.from(caught)));
@@ -166,9 +166,10 @@ export class ShareLeader {
 
   /** Whether so many records wait that later ones must stay in the log. */
   get isFull(): boolean {
-    return (
-      this.#memory.used >= (this.#options.memory.isFull ? guaranteedMemoryBytes : maxMemoryBytes)
-    );
+    const { bytes } = this.#memory;
+    if (bytes < guaranteedMemoryBytes) return false;
+    const room = this.#options.statePools.queueRecords.roomOf(this.#queue.charge.owner);
+    return bytes >= maxMemoryBytes || room <= 0 || this.#session.isFull;
   }
 
   /** Whether records may be ready that this leader has not found yet. */
@@ -271,6 +272,8 @@ export class ShareLeader {
   /** Called periodically. Restarts failed tasks, and notices retention and jumps of the wall clock. */
   retry(): void {
     for (const [task, state] of this.#tasks) if (state !== 'running') this.#tasks.delete(task);
+    // Only a write finds out that the coordinator has room again.
+    if (this.#session.isFull && this.isFull) this.#writes.wanted = this.#writes.started + 1;
     this.#start('age', () => this.measureAge());
     this.#scheduleStep();
   }
@@ -346,6 +349,7 @@ export class ShareLeader {
     return this.#session.open({
       leaderEpoch: this.#leadership.epoch,
       revision: metadata.image.revision,
+      owner: this.#queue.charge.owner,
       position,
       partitionCount: metadata.image.topics.get(this.id.topicId)?.partitions.size ?? 0,
     });

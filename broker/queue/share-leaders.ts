@@ -1,10 +1,15 @@
 /** The share partitions that this broker leads: opened on demand, and closed with their leadership. */
 
 import { groupSubject } from '../../proto/console/event-subjects.ts';
-import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import { type MetadataImage, type QueueImage } from '../../proto/metadata/image.ts';
 import type { DroppedRecords } from '../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import { createFailure, errorToFailure, type Failure } from '../../proto/model/failure.ts';
+import {
+  createFailure,
+  errorToFailure,
+  type Failure,
+  failureToError,
+} from '../../proto/model/failure.ts';
 import { producerId, type TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Steps } from '../../proto/model/steps.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
@@ -18,15 +23,17 @@ import type { ParticipantHost } from '../coordinator/transaction/participant-hos
 import { parseShareKey, shareKey } from './core/share-store.ts';
 import { ChunkCache } from './record-source.ts';
 import { ShareLeader, type ShareLeaderOptions, type ShareTask } from './share-leader.ts';
+import { ShareOpener } from './share-opener.ts';
 
 export interface ShareLeadersOptions
-  extends Omit<ShareLeaderOptions, 'cache' | 'memory' | 'onDropped' | 'onTaskFailed'> {
+  extends Omit<ShareLeaderOptions, 'cache' | 'onDropped' | 'onTaskFailed'> {
   readonly logger: Logger;
   readonly controller: Pick<ControllerGateway, 'reportDroppedRecords'>;
 }
 
 const sweepIntervalMs = 1_000;
-const maxMemoryBytes = 512 * 1024 * 1024;
+/** A share partition is charged only once its coordinator has accepted it, so few may wait for that. */
+const maxLoadingPerOwner = 1_024;
 const taskFailures: Readonly<Record<ShareTask, string>> = {
   scan: 'Cannot read new records for a queue; retrying.',
   age: "Cannot read a queue's oldest record; retrying.",
@@ -50,8 +57,9 @@ export class ShareLeaders {
   readonly #refreshAll: () => void;
   readonly #timer: DeadlineTimer;
   readonly #log: RateLimitedLogger;
-  /** Set when a configured partition may be led here without being open. */
-  #needsOpening = false;
+  readonly #opener: ShareOpener;
+  /** The number of share partitions that are loading, by owner. */
+  readonly #loading = new MemoryBudget();
 
   constructor(options: ShareLeadersOptions) {
     this.#log = new RateLimitedLogger(options.logger, options.clock, {
@@ -68,10 +76,20 @@ export class ShareLeaders {
       slicedJob(job, () => this.#sweep()),
     );
     this.#refreshAll = slicedJob(job, () => this.#refreshEach());
+
+    this.#opener = new ShareOpener({
+      ...options,
+      isOpen: (id) => this.#leaders.get(shareKey(id))?.isClosed === false,
+      open: async (queue, id) => {
+        const leader = this.open(queue, id);
+        if (!(leader instanceof ShareLeader)) throw failureToError(leader);
+        await leader.loaded();
+      },
+    });
     this.#options = {
       ...options,
       cache: new ChunkCache(),
-      memory: new MemoryBudget(maxMemoryBytes),
+
       onDropped: (leader, dropped) => this.#reportDropped(leader, dropped),
       onTaskFailed: ({ queue, ref }, task, { code, message }) =>
         this.#log.warn(
@@ -95,7 +113,15 @@ export class ShareLeaders {
     if (known?.isClosed === false) return known;
     const found = this.#options.logs.findLed({ topicId, partition });
     if (found.kind === 'failed') return found.failure;
+    const loading = this.#loading.open(queue.charge.owner);
+    if (loading.connectionUsed >= maxLoadingPerOwner)
+      return createFailure('LEADER_NOT_AVAILABLE', {
+        message: `${maxLoadingPerOwner} queue partitions of the same owner are loading; retry later`,
+      });
     const leader = new ShareLeader(queue, found, this.#options);
+    loading.charge(1);
+    const release = () => loading.close();
+    leader.loaded().then(release, release);
     this.#leaders.set(key, leader);
     return leader;
   }
@@ -130,7 +156,7 @@ export class ShareLeaders {
       const reason = brokerShuttingDown();
       for (const leader of this.#leaders.values()) leader.close(reason);
     } else this.#refreshAll();
-    this.#needsOpening = true;
+    this.#opener.request();
     this.#scheduleSweep();
   }
 
@@ -152,7 +178,7 @@ export class ShareLeaders {
     for (const [key, leader] of this.#leaders) {
       if (leader.isClosed) {
         this.#leaders.delete(key);
-        this.#needsOpening = true;
+        this.#opener.retryAfter(leader.failure);
         continue;
       }
       leader.retry();
@@ -164,23 +190,8 @@ export class ShareLeaders {
         );
       yield 20;
     }
-    if (this.#needsOpening) this.#openConfigured();
-    this.#needsOpening = false;
+    void this.#opener.runIfDue();
     this.#scheduleSweep();
-  }
-
-  /** Dead letters, metrics and the retention event must not depend on a worker being there. */
-  #openConfigured(): void {
-    const {
-      metadata: { image },
-      logs,
-    } = this.#options;
-    for (const queue of image.queues.values())
-      for (const topic of queue.settings.topics.flatMap((name) => topicNamed(image, name) ?? []))
-        for (const partition of topic.partitions.keys()) {
-          const id = { topicId: topic.topicId, partition };
-          if (logs.isLeader(id)) this.open(queue, id);
-        }
   }
 
   #reportDropped({ queue, ref }: ShareLeader, dropped: DroppedRecords): void {

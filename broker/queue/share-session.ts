@@ -2,14 +2,17 @@
 
 import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
+  type ListSharesResponse,
   type OpenShareRequest,
   ShareBlockValue,
   type WriteShareRequest,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
 import { brokerMethods, type PeerMethod } from '../../proto/link/methods.ts';
+import { topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StoredBlock } from './core/share-partition.ts';
 import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
 
@@ -23,12 +26,18 @@ export class ShareSession {
   readonly #signal: AbortSignal;
   readonly #identity: { readonly share: string; session: string };
   #sequence = 0;
+  #isFull = false;
 
   constructor(calls: BrokerCalls, id: ShareId, signal: AbortSignal) {
     this.#calls = calls;
     this.#queueId = id.queueId;
     this.#signal = signal;
     this.#identity = { share: shareKey(id), session: '' };
+  }
+
+  /** Whether the queue's owner had no room at the coordinator after the last write. */
+  get isFull(): boolean {
+    return this.#isFull;
   }
 
   /**
@@ -87,7 +96,7 @@ export class ShareSession {
   async #writePage(request: WriteShareRequest): Promise<void> {
     for (;;) {
       try {
-        await this.#call(brokerMethods.writeShare, request);
+        this.#isFull = (await this.#call(brokerMethods.writeShare, request)).isFull;
         return;
       } catch (caught) {
         if (this.#signal.aborted || !HighwaterError.from(caught).retriable) throw caught;
@@ -106,4 +115,20 @@ export class ShareSession {
       signal,
     });
   }
+}
+
+/** Asks a queue's coordinator for the share partitions that have a stored position. */
+export async function listShares(
+  { calls, metadata }: { readonly calls: BrokerCalls; readonly metadata: MetadataSource },
+  queueId: string,
+): Promise<ListSharesResponse['shares']> {
+  if (topicNamed(metadata.image, queuesTopic) === undefined) return [];
+  const { shares } = await calls.toCoordinator(
+    queuesTopic,
+    queueId,
+    brokerMethods.listShares,
+    { queueId },
+    { timeoutMs: queueCallTimeoutMs },
+  );
+  return shares;
 }

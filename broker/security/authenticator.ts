@@ -1,4 +1,6 @@
 /** Establishes who a client is. Every mechanism yields an `Identity`, which ACLs know by its name. */
+
+import { anonymousName } from '../../proto/model/client-state.ts';
 import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
 import type { Role } from './core/acl-index.ts';
 
@@ -67,7 +69,7 @@ export function permissionsKey({ name, roles, isSuperUser = false }: Identity): 
   return JSON.stringify([name, isSuperUser, ...new Set(roles.map(({ text }) => text).sort())]);
 }
 
-const anonymous: Identity = { name: 'anonymous', roles: [], isSuperUser: true };
+const anonymous: Identity = { name: anonymousName, roles: [], isSuperUser: true };
 
 /** Used when authentication is off, where every client may do everything. */
 export const openAuthenticator: Authenticator = {

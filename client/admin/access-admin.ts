@@ -12,6 +12,8 @@ import {
   parseNamePattern,
   type ResourceType,
 } from '../../proto/model/acls.ts';
+import { stateHeapSetting } from '../../proto/model/broker-settings.ts';
+import type { StateUsage } from '../../proto/model/client-state.ts';
 import { type Quota, type QuotaLimits, quotaLimitNames } from '../../proto/model/quotas.ts';
 import { scramMechanisms, type UserInfo } from '../../proto/model/users.ts';
 import { credentialsForPassword } from '../../proto/security/scram-credentials.ts';
@@ -112,6 +114,18 @@ export interface QuotaAdmin {
   delete(principal: string, options?: RequestOptions): Promise<void>;
   /** Lists the quotas, sorted by principal. */
   list(options?: RequestOptions): Promise<readonly Quota[]>;
+  /** Reports what the principals use on one broker. */
+  usage(nodeId: number, options?: RequestOptions): Promise<QuotaUsage>;
+  /** Returns `state.heap.bytes`, the heap size from which all limits on state are derived. */
+  capacity(options?: RequestOptions): Promise<number>;
+  /** Sets `state.heap.bytes`. Give every broker a heap of this size first. */
+  setCapacity(heapBytes: number, options?: RequestOptions): Promise<void>;
+}
+
+/** What the principals use on one broker. */
+export interface QuotaUsage {
+  /** The 2,000 entries that are closest to their limits, fullest first. */
+  readonly state: readonly StateUsage[];
 }
 
 export function createAclAdmin(calls: AdminCalls): AclAdmin {
@@ -171,7 +185,12 @@ export function createUserAdmin(calls: AdminCalls): UserAdmin {
   };
 }
 
-const noLimits = { produceBytesPerSecond: 0, fetchBytesPerSecond: 0, connections: 0 };
+const noLimits = {
+  produceBytesPerSecond: 0,
+  fetchBytesPerSecond: 0,
+  connections: 0,
+  statePercentage: 0,
+};
 
 export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
   const set: QuotaAdmin['set'] = async (principal, quota, options) => {
@@ -192,6 +211,25 @@ export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
     set,
     delete: (principal, options) => set(principal, noLimits, options),
     list: async (options) => (await calls.call(adminService.listQuotas, {}, options)).quotas,
+    async usage(nodeId, options) {
+      const { state } = await calls.callBroker(
+        nodeId,
+        adminService.describeQuotaUsage,
+        {},
+        options,
+      );
+      return { state };
+    },
+    capacity: async (options) =>
+      (await calls.call(adminService.describeQuotaUsage, {}, options)).stateHeapBytes,
+    async setCapacity(heapBytes, options) {
+      const change = { set: new Map([[stateHeapSetting, String(heapBytes)]]), reset: [] };
+      await calls.change(
+        adminService.alterBroker,
+        { ...change, requestId: calls.requestId() },
+        options,
+      );
+    },
   };
 }
 

@@ -10,6 +10,7 @@ import {
   HighwaterError,
   isUnknownTopicOrPartition,
 } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
@@ -18,6 +19,7 @@ import type { CallOptions, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { type ClientLog, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
 import { isDenial, moreInformativeError, rethrowAtCaller } from '../errors.ts';
+import { addressOf } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import { validateOptions, withDurations } from '../validation.ts';
 
@@ -113,6 +115,20 @@ export class AdminCalls {
         this.#metadata.requestUpdate();
       },
     }).catch(rethrowAtCaller);
+  }
+
+  /** Calls one particular broker. */
+  callBroker<Request, Response>(
+    nodeId: number,
+    method: UnaryMethod<Request, Response>,
+    request: Request,
+    options?: RequestOptions,
+  ): Promise<Response> {
+    return this.call(method, request, options, () => {
+      const broker = this.#metadata.view.brokers.get(nodeId as NodeId);
+      if (broker !== undefined) return addressOf(broker);
+      throw new HighwaterError('INVALID_REQUEST', `broker ${nodeId} is not registered`);
+    });
   }
 
   /** Applies a change, then waits briefly for it to appear in this client's metadata. */

@@ -142,6 +142,20 @@ groups:
           severity: critical
         annotations:
           summary: "Jobs were deleted before they were finished. Raise the topic's retention or add workers."
+      - alert: HighwaterStateQuotaNearlyFull
+        expr: max by (principal, kind) (highwater_state_quota_used_ratio) > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A principal is close to its limit on state. Run highwater quota usage, and delete unused state or raise the limit."
+      - alert: HighwaterStateRefused
+        expr: sum by (kind) (increase(highwater_state_refusals_total[15m])) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A principal has no room for more state. The log event state-quota-exceeded names it and the limit to raise."
       - alert: HighwaterDiskFillingUp
         expr: predict_linear(highwater_disk_free_bytes[1h], 4 * 3600) < 0
         for: 30m

@@ -75,7 +75,7 @@ export const brokerMethods = defineMethods('forward', {
   // To a queue's coordinator, which stores the state of its share partitions.
   openShare: [20, queue.OpenShareRequest, queue.ShareHeadValue],
   readShare: [21, queue.ReadShareRequest, queue.ReadShareResponse],
-  writeShare: [22, queue.WriteShareRequest, queue.ShareChanged],
+  writeShare: [22, queue.WriteShareRequest, queue.WriteShareResponse],
   replaceShare: [23, queue.ReplaceShareRequest, queue.ShareChanged],
   listShares: [24, queue.ListSharesRequest, queue.ListSharesResponse],
   findShares: [35, queue.FindSharesRequest, queue.ListSharesResponse],

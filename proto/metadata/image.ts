@@ -12,6 +12,7 @@ import type {
 } from '../generated/highwater/metadata/v1/records.ts';
 import type { Acl } from '../model/acls.ts';
 import { allBrokers } from '../model/broker-settings.ts';
+import type { StateCharge } from '../model/client-state.ts';
 import {
   type ClusterId,
   type NodeId,
@@ -63,7 +64,7 @@ export interface MetadataImage {
   /** Queues by name. */
   readonly queues: PersistentMap<string, QueueImage>;
   /** The explicit settings of the consumer groups that have any, by group name. */
-  readonly groupConfigs: PersistentMap<string, ReadonlyMap<string, string>>;
+  readonly groupConfigs: PersistentMap<string, GroupConfigImage>;
 }
 
 /** The latest incarnation (process) of a registered broker. */
@@ -102,10 +103,17 @@ export interface QueueImage {
   readonly config: ReadonlyMap<string, string>;
   /** All settings, parsed and with defaults applied. */
   readonly settings: QueueSettings;
+  /** The size of the settings. Their owner created the queue, and is charged for its partitions too. */
+  readonly charge: StateCharge;
   /** Undefined without a dead-letter topic. */
   readonly routeOwner?: RouteOwner | undefined;
   /** The ID that each topic in `queue.topics` had when it was added there. */
   readonly topicIds: ReadonlyMap<string, string>;
+}
+
+export interface GroupConfigImage {
+  readonly config: ReadonlyMap<string, string>;
+  readonly charge: StateCharge;
 }
 
 /** Counts of the partitions that one broker hosts. */
@@ -152,7 +160,7 @@ export const emptyImage: MetadataImage = Object.freeze({
   users: PersistentMap.empty<string, User>(),
   quotas: PersistentMap.empty<string, Quota>(),
   queues: PersistentMap.empty<string, QueueImage>(),
-  groupConfigs: PersistentMap.empty<string, ReadonlyMap<string, string>>(),
+  groupConfigs: PersistentMap.empty<string, GroupConfigImage>(),
   requests: {
     byId: PersistentMap.empty<string, RememberedRequest>(),
     order: PersistentMap.empty<number, string>(),

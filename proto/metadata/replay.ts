@@ -18,6 +18,7 @@ import type {
 import { aclKey, parseAcl, type UncheckedAcl, validatePrincipal } from '../model/acls.ts';
 import { allBrokers } from '../model/broker-settings.ts';
 import { copyUnpooled } from '../model/buffer-retention.ts';
+import { settingsCharge } from '../model/client-state.ts';
 import { featureLevels } from '../model/feature-levels.ts';
 import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
@@ -506,11 +507,17 @@ function putUser(draft: ImageDraft, user: User): string | undefined {
 
 function setGroupConfig(
   draft: ImageDraft,
-  { group, config }: RecordValue<'groupConfigChanged'>,
+  { group, config, owner: principal }: RecordValue<'groupConfigChanged'>,
 ): undefined {
   const { groupConfigs, owner } = draft;
   draft.groupConfigs =
-    config.size === 0 ? groupConfigs.delete(group, owner) : groupConfigs.set(group, config, owner);
+    config.size === 0
+      ? groupConfigs.delete(group, owner)
+      : groupConfigs.set(
+          group,
+          { config, charge: settingsCharge(principal, group, config) },
+          owner,
+        );
   return undefined;
 }
 
@@ -521,7 +528,7 @@ function deleteQueue(draft: ImageDraft, name: string): undefined {
 
 function putQueue(
   draft: ImageDraft,
-  { name, queueId, config, topicIds, routeOwner }: QueueChanged,
+  { name, queueId, config, topicIds, routeOwner, owner }: QueueChanged,
 ): string | undefined {
   if (name === '') return 'the queue name is empty';
   if (!isUuid(queueId)) return 'the queue ID is not a UUID';
@@ -532,6 +539,7 @@ function putQueue(
     topicIds,
     routeOwner,
     settings: readQueueSettings(config),
+    charge: settingsCharge(owner, name, config),
   };
   draft.queues = draft.queues.set(name, queue, draft.owner);
   return undefined;

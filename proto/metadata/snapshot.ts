@@ -20,10 +20,17 @@ export function* snapshotRecords(image: MetadataImage): IterableIterator<Metadat
   for (const acl of image.acls.values()) yield record('aclAdded', acl);
   for (const user of image.users.values()) yield record('userChanged', user);
   for (const quota of image.quotas.values()) yield record('quotaChanged', quota);
-  for (const { name, queueId, config, topicIds, routeOwner } of image.queues.values())
-    yield record('queueChanged', { name, queueId, config, topicIds, routeOwner });
-  for (const [group, config] of image.groupConfigs.entries())
-    yield record('groupConfigChanged', { group, config });
+  for (const { name, queueId, config, topicIds, routeOwner, charge } of image.queues.values())
+    yield record('queueChanged', {
+      name,
+      queueId,
+      config,
+      topicIds,
+      routeOwner,
+      owner: charge.owner,
+    });
+  for (const [group, { config, charge }] of image.groupConfigs.entries())
+    yield record('groupConfigChanged', { group, config, owner: charge.owner });
   if (nextProducerId > 0) {
     yield record('producerIdsAllocated', { first: producerId(0), count: nextProducerId });
   }

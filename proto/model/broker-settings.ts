@@ -48,9 +48,23 @@ export const deadLetterSettings: readonly SettingDefinition[] = [
   },
 ];
 
+export const stateHeapSetting = 'state.heap.bytes';
+export const defaultStateHeapBytes = 1024 ** 3;
+
+export const stateSettings: readonly SettingDefinition[] = [
+  {
+    name: stateHeapSetting,
+    type: { kind: 'integer', min: 64 * 1024 ** 2, max: 64 * 1024 ** 3, unit: 'bytes' },
+    default: String(defaultStateHeapBytes),
+    description:
+      'The heap size that the limits on groups, transactions, locks, queues and sessions are derived from. Every broker needs a heap of this size.',
+  },
+];
+
 /** Every setting that can be set for all brokers at once. */
 export const clusterSettings: readonly SettingDefinition[] = [
   ...brokerSettings,
   ...deadLetterSettings,
+  ...stateSettings,
   ...topicDefaultSettings.map((setting) => ({ ...setting, name: brokerSettingName(setting.name) })),
 ];

@@ -290,9 +290,11 @@ export const errorTable = {
     'FAILED_PRECONDITION',
     'The topic accepts only writes that are guarded by the lock in its guard.lock setting.',
   ),
-  LOCK_LIMIT_EXCEEDED: permanent(
+  LOCK_LIMIT_EXCEEDED: permanent('RESOURCE_EXHAUSTED', 'The lock has too many waiters.'),
+  // Quotas
+  STATE_QUOTA_EXCEEDED: permanent(
     'RESOURCE_EXHAUSTED',
-    'The lock has too many waiters, or its coordinator has too many locks.',
+    'The principal has no room for more groups, offsets, transactional IDs, locks or queues. See `highwater quota usage`.',
   ),
   // Queue delivery
   RECORD_NOT_ACQUIRED: permanent(

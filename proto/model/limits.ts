@@ -37,7 +37,7 @@ export const limits = {
   rpcTimeSliceMs: 25,
   /**
    * Memory of the in-flight unary requests of one connection. Above this, all but small requests
-   * fail with OVERLOADED. The topic names that the connection watches may use the same amount.
+   * fail with OVERLOADED.
    */
   maxRpcConnectionRequestBytes: 64 * MiB,
   /**
@@ -153,8 +153,6 @@ export const limits = {
   maxLockValueBytes: 1 * KiB,
   /** Waiters per lock. Further ones fail with LOCK_LIMIT_EXCEEDED. */
   maxLockWaiters: 1_000,
-  /** Holders and waiters per partition of `__locks`. Further ones fail with LOCK_LIMIT_EXCEEDED. */
-  maxLockClaimsPerShard: 12_500,
   /** Locks in one renewal request or one page of a listing. */
   maxLocksPerMessage: 1_000,
 
@@ -191,29 +189,8 @@ export const limits = {
   maxRepeatedElements: 20_000,
   /** Partitions per fetch stream, and per message that lists those of a group or reader. */
   maxReadPartitions: 100_000,
-  /**
-   * Partitions across the fetch streams of a connection. A stream that adds more gets OVERLOADED.
-   */
-  maxConnectionReadPartitions: 200_000,
-  /**
-   * Groups per partition of the groups topic, which has 16. The leader loads them all into memory
-   * before serving. Creating more fails with INVALID_REQUEST, but existing groups always load.
-   */
-  maxShardGroups: 5_000,
-  /** Queues in a cluster. Every node holds their settings. More fail with INVALID_REQUEST. */
-  maxQueues: 10_000,
-  /** Consumer groups that have settings of their own. */
-  maxConfiguredGroups: 10_000,
-  /** Memory of Kafka's share sessions on one broker. One connection may use an eighth of it. */
-  maxShareSessionBytes: 64 * 1024 * 1024,
-  /** Classic members' data per partition of `__groups`. More fails with GROUP_MAX_SIZE_REACHED. */
-  maxShardClassicBytes: 32 * MiB,
-  /** Transactional IDs per partition of `__transactions`. */
-  maxShardTransactionalIds: 20_000,
   /** Partitions and groups in one transaction. */
   maxTransactionParticipants: 10_000,
-  /** Partitions and groups in all unfinished transactions of one partition of `__transactions`. */
-  maxShardParticipants: 100_000,
   /** The batch header stores the producer epoch as a signed 16-bit integer. */
   maxProducerEpoch: 32_767,
   /** Nested messages in one decoded message, at any depth. More fails with INVALID_REQUEST. */

@@ -6,6 +6,12 @@ export interface QuotaLimits {
   readonly fetchBytesPerSecond?: number | undefined;
   /** The number of connections that may be open at once. */
   readonly connections?: number | undefined;
+  /**
+   * The share of each pool of state, such as groups or locks, that the principal may fill: 1 to 100.
+   *
+   * @defaultValue 50, or 100 without authentication
+   */
+  readonly statePercentage?: number | undefined;
 }
 
 /** A principal with its limits. */
@@ -18,6 +24,7 @@ export const quotaLimitNames = [
   'produceBytesPerSecond',
   'fetchBytesPerSecond',
   'connections',
+  'statePercentage',
 ] as const;
 
 export function hasLimits(quota: QuotaLimits): boolean {

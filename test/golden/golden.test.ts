@@ -66,7 +66,7 @@ const requiredKinds = [
 ];
 
 /** The number of public gRPC methods at each level. */
-const methodCounts: Readonly<Record<number, number>> = { 1: 58 };
+const methodCounts: Readonly<Record<number, number>> = { 1: 59 };
 
 async function withRecoveredNode(
   files: PackedFiles,

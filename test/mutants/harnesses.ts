@@ -36,6 +36,7 @@ import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
+import type * as StateQuotas from '../sim/scenarios/state-quotas.ts';
 import type * as Unreadable from '../sim/scenarios/unreadable-state.ts';
 import { importMutant } from './mutants.ts';
 
@@ -341,6 +342,12 @@ export const harnesses: readonly Harness[] = [
       assertNoViolation(await module.simulateCluster(seed, { variants: ['tiered'], reduction }));
     }),
   },
+  scenarioHarness<typeof StateQuotas>('state', 'test/sim/scenarios/state-quotas.ts', [
+    (module) => module.expectQuotaHolds('groups'),
+    (module) => module.expectQuotaHolds('transactions'),
+    (module) => module.expectQueuePartitionsLimited(),
+    (module) => module.expectAssignmentLimited(),
+  ]),
   scenarioHarness<typeof Authority>('access', 'test/sim/scenarios/authority.ts', [
     (module) => module.expectRouteStops('write topic dead', 'grant'),
     (module) => module.expectSeparateRequestIds(),

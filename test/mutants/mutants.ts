@@ -23,6 +23,7 @@ import { raftStoreMutants } from './patches/raft-store.ts';
 import { readinessMutants } from './patches/readiness.ts';
 import { repairMutants } from './patches/repair.ts';
 import { replicationMutants } from './patches/replication.ts';
+import { stateMutants } from './patches/state.ts';
 import { storageMutants } from './patches/storage.ts';
 import { tieringMutants } from './patches/tiering.ts';
 import { transactionMutants } from './patches/transaction.ts';
@@ -42,6 +43,7 @@ export const mutants: readonly Mutant[] = [
   ...leaseMutants,
   ...readinessMutants,
   ...accessMutants,
+  ...stateMutants,
   ...groupMutants,
   ...kafkaGroupMutants,
   ...lockMutants,

@@ -1,6 +1,8 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
+import { stateHeapBytes } from '../../../proto/metadata/state-pool.ts';
 import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/acls.ts';
+import type { StateUsage } from '../../../proto/model/client-state.ts';
 import type { Quota } from '../../../proto/model/quotas.ts';
 import type { UserInfo } from '../../../proto/model/users.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
@@ -15,6 +17,8 @@ interface AccessApiOptions {
   readonly access: Pick<AccessControl, 'isEnforced'>;
   readonly admin: AdminApi;
 }
+
+const maxUsageEntries = 2_000;
 
 /**
  * Queries ACLs, users and quotas. Results include every change that was committed before the
@@ -80,6 +84,15 @@ export class AccessApi {
 
   async listQuotas(context: RequestContext): Promise<Quota[]> {
     return sortedValues((await this.#latestImage(context, 'describe-configs')).quotas);
+  }
+
+  /** What the principals use on this broker, without those that are furthest from their limits. */
+  async describeUsage(
+    context: RequestContext,
+  ): Promise<{ state: StateUsage[]; stateHeapBytes: number }> {
+    const image = await this.#latestImage(context, 'describe-configs');
+    const state = this.#options.admission.statePools.usage().slice(0, maxUsageEntries);
+    return { state, stateHeapBytes: stateHeapBytes(image) };
   }
 
   async #latestImage(context: RequestContext, operation: Operation): Promise<MetadataImage> {

@@ -170,8 +170,12 @@ export class AdminApi {
         context,
         request as AdminChange<'createTopic' | 'alterTopic'>,
       );
+    const change =
+      kind === 'alterGroup'
+        ? { ...request, owner: admission.ownerOf(context, request as AdminChange<'alterGroup'>) }
+        : request;
     return admission.audited(context, kind, request, () =>
-      this.#options.controller.change(kind, scopeRequestId(context, kind, request), context),
+      this.#options.controller.change(kind, scopeRequestId(context, kind, change), context),
     );
   }
 
@@ -252,7 +256,7 @@ export class AdminApi {
   async groupConfig(context: RequestContext, group: string): Promise<ReadonlyMap<string, string>> {
     this.#options.admission.authorize(context, 'describe-configs', groupResource(group));
     await waitForLatestMetadata(this.#options, context);
-    return this.#options.metadata.image.groupConfigs.get(group) ?? new Map();
+    return this.#options.metadata.image.groupConfigs.get(group)?.config ?? new Map();
   }
 
   /** Returns this broker's start-up settings and the dynamic settings that apply to it. */

@@ -76,12 +76,9 @@ export class FetchApi {
           maxWaitMs: isDelayed ? 0 : request.maxWaitMs,
         }
       : request;
-    const results = await new DelayedFetch(
-      entries,
-      fetchLimits,
-      context,
-      admission.unsentReads,
-    ).run(clock);
+    const results = await admission.statePools.whileWaiting(principal, entries.length, () =>
+      new DelayedFetch(entries, fetchLimits, context, admission.unsentReads).run(clock),
+    );
     results.forEach(({ topicId, batchBytes, nextOffset }, index) => {
       const read = request.partitions[index];
       if (read === undefined || batchBytes === 0) return;

@@ -3,12 +3,14 @@
  * byte credit. Everything that becomes readable in one event-loop tick is sent in a few messages.
  */
 
+import type { StateAccount } from '../../../proto/metadata/state-pool.ts';
 import { retainedBytes, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionRef } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import { sessionBytes } from '../../cluster/state-pools.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { Admission } from '../admission.ts';
@@ -67,7 +69,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   readonly #reportedCaughtUp = new Set<PartitionReader>();
   /** Final results of failed or empty reads. They need no credit, and get their own messages. */
   readonly #notices: PartitionData[] = [];
-  readonly #partitionCount: BudgetAccount;
+  readonly #state: StateAccount;
   /** Disk bytes in queued messages. The scheduler has its own account for those not yet in one. */
   readonly #unsent: BudgetAccount;
   /** Memory that queued batches retain beyond their own size, such as their produce requests. */
@@ -87,10 +89,10 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     stream: ClientStream<readonly PartitionData[]>,
     options: FetchSessionOptions,
   ) {
-    const { unsentReads, sessionPartitions } = options.admission;
+    const { unsentReads, statePools } = options.admission;
     this.#stream = stream;
     this.#options = options;
-    this.#partitionCount = sessionPartitions.open(context.connection);
+    this.#state = statePools.openSession(context.principal);
     this.#unsent = unsentReads.open(context.connection);
     this.#scheduleSend = oncePerTick(context, () => this.#sendAvailable());
     this.#principal = context.principal;
@@ -110,13 +112,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     this.#creditBytes += request.creditBytes;
     for (const partition of request.stop) this.#stop(partition);
     for (const read of request.start) this.#start(read);
-    this.#countPartitions();
-    checkPartitionLimit('fetch stream', this.#partitionCount.used, limits.maxReadPartitions);
-    checkPartitionLimit(
-      'connection',
-      this.#partitionCount.connectionUsed,
-      limits.maxConnectionReadPartitions,
-    );
+    checkPartitionLimit(this.#partitionCount);
+    this.#state.reserve(this.#partitionCount * sessionBytes.partition);
     this.#scheduleSend();
   }
 
@@ -140,7 +137,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     this.#scheduler.close();
     this.#readers.clear();
     this.#reportedCaughtUp.clear();
-    this.#partitionCount.close();
+    this.#state.close();
     this.#unsent.close();
     this.#stream.end();
   }
@@ -171,8 +168,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   }
 
   /** Notices count too, because they pile up while the consumer is not reading. */
-  #countPartitions(): void {
-    this.#partitionCount.set(this.#readers.size + this.#notices.length);
+  get #partitionCount(): number {
+    return this.#readers.size + this.#notices.length;
   }
 
   #sendAvailable(): void {
@@ -189,7 +186,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
       );
       const message =
         this.#notices.length > 0 ? this.#takeNotices(targetBytes) : this.#readMessage(targetBytes);
-      this.#countPartitions();
+      this.#state.set(this.#partitionCount * sessionBytes.partition);
       if (message.partitions.length > 0) this.#send(message);
       else if (this.#notices.length === 0) {
         if (this.#isEnding && (this.#creditBytes <= 0 || this.#readers.size === 0))
@@ -271,10 +268,11 @@ function toKey({ topicId, partition }: PartitionIdentity): string {
   return `${topicId}/${partition}`;
 }
 
-function checkPartitionLimit(scope: string, count: number, max: number): void {
+function checkPartitionLimit(count: number): void {
+  const max = limits.maxReadPartitions;
   if (count <= max) return;
   throw new HighwaterError(
     'OVERLOADED',
-    `this ${scope} reads ${count} partitions; expected at most ${max}`,
+    `this fetch stream reads ${count} partitions; expected at most ${max}`,
   );
 }

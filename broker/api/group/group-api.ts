@@ -81,7 +81,9 @@ export interface GroupChange {
   readonly requestId?: string | undefined;
 }
 
-export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets'> {
+export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets' | 'isRestore'> {
+  /** In a restore, the principal that was charged for the group. */
+  readonly owner?: string | undefined;
   readonly offsets: readonly GroupOffset[];
   readonly transaction?: TransactionClaim | undefined;
 }
@@ -164,6 +166,7 @@ export class GroupApi {
       authorize,
       clientHost: remoteHostOf(context),
       subscriber: subscriberOf(context),
+      principal: context.principal.name,
     });
   }
 
@@ -401,7 +404,13 @@ export class GroupApi {
         lookupError: unknown,
       };
     });
-    const errors = await coordinator.shardFor(group).commit(group, { ...request, offsets });
+    const errors = await coordinator
+      .shardFor(group)
+      .commit(
+        group,
+        { ...request, offsets, isRestore: request.owner !== undefined },
+        this.#options.admission.ownerOf(context, request),
+      );
     offsets.forEach(({ index, partition }, position) => {
       const code = errors[position];
       results[index] = { ...parsePartitionKey(partition), failure: code && createFailure(code) };

@@ -46,6 +46,7 @@ export interface MemberStreamOptions extends Pick<MemberConnection, 'clientHost'
   readonly metadata: Pick<MetadataSource, 'image' | 'isStale'>;
   /** Throws unless the client may consume the named topics in this group. */
   authorize(group: string, topics: readonly string[]): void;
+  readonly principal: string;
   readonly subscriber?: Subscriber | undefined;
 }
 
@@ -142,6 +143,7 @@ export class MemberStream implements StreamSession<MemberRequest> {
         group,
         { ...request, subscription: { ...subscription, topics, subscriber } },
         this.#connection,
+        this.#options.principal,
       );
       this.#membership = { shard, group, memberId, pendingReport: undefined, isLeaving: false };
     } catch (error) {

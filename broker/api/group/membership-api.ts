@@ -8,6 +8,7 @@ import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ClassicView } from '../../coordinator/group/classic-groups.ts';
+import type { ClassicCaller } from '../../coordinator/group/classic-members.ts';
 import type {
   ClassicJoin,
   ClassicSender,
@@ -89,15 +90,13 @@ export class MembershipApi {
         protocols,
         clientHost: remoteHostOf(context),
       },
-      (topics) => this.#authorizeTopics(context, topics),
+      this.#classicCaller(context),
     );
   }
 
   /** Resolves to a classic member's assignment, once the leader has sent it. */
   async sync(context: RequestContext, group: string, request: ClassicSync): Promise<ClassicView> {
-    return this.#shard(context, group).classic.sync(group, request, (topics) =>
-      this.#authorizeTopics(context, topics),
-    );
+    return this.#shard(context, group).classic.sync(group, request, this.#classicCaller(context));
   }
 
   /** Extends a classic member's session. Fails with REBALANCE_IN_PROGRESS if it must rejoin. */
@@ -130,19 +129,30 @@ export class MembershipApi {
         : request.memberId;
     checkClientName('member ID', memberId, 1);
     checkClientName('instance ID', request.instanceId, 0);
-    const { assigned, ...result } = await shard.poll(group, {
-      ...request,
-      memberId,
-      clientId: printableClientId(request.clientId),
-      clientHost: remoteHostOf(context),
-      subscriber: request.pattern ? subscriberOf(context) : undefined,
-      topics: request.topics && [...new Set(request.topics)].sort(),
-      owned: request.owned && toPartitionKeys(metadata.image, request.owned),
-    });
+    const { assigned, ...result } = await shard.poll(
+      group,
+      {
+        ...request,
+        memberId,
+        clientId: printableClientId(request.clientId),
+        clientHost: remoteHostOf(context),
+        subscriber: request.pattern ? subscriberOf(context) : undefined,
+        topics: request.topics && [...new Set(request.topics)].sort(),
+        owned: request.owned && toPartitionKeys(metadata.image, request.owned),
+      },
+      context.principal.name,
+    );
     return {
       ...result,
       memberId,
       assigned: assigned && groupKeysByTopic(metadata.image, assigned),
+    };
+  }
+
+  #classicCaller(context: RequestContext): ClassicCaller {
+    return {
+      principal: context.principal.name,
+      authorizeTopics: (topics) => this.#authorizeTopics(context, topics),
     };
   }
 

@@ -57,9 +57,11 @@ export class LockApi {
     checkClientName('claim ID', request.claimId, 1);
     checkClientName('client ID', request.clientId, 0);
     const shard = await this.#shardFor(context, 'write', request.name);
-    return shard.acquire(
-      { ...request, principal: context.principal.name },
-      this.#wait(context, request.maxWaitMs),
+    return this.#options.admission.statePools.whileWaiting(context.principal, 0, () =>
+      shard.acquire(
+        { ...request, principal: context.principal.name },
+        this.#wait(context, request.maxWaitMs),
+      ),
     );
   }
 
@@ -114,7 +116,9 @@ export class LockApi {
     request: { readonly name: string; readonly knownToken: bigint; readonly maxWaitMs: number },
   ): Promise<LockClaimState | undefined> {
     const shard = await this.#shardFor(context, 'describe', request.name);
-    return shard.watch(request.name, request.knownToken, this.#wait(context, request.maxWaitMs));
+    return this.#options.admission.statePools.whileWaiting(context.principal, 0, () =>
+      shard.watch(request.name, request.knownToken, this.#wait(context, request.maxWaitMs)),
+    );
   }
 
   /** Lists the locks of one shard that the client may describe. */

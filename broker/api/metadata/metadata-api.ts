@@ -2,6 +2,8 @@
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
+import type { StateAccount } from '../../../proto/metadata/state-pool.ts';
+import { totalTextBytes } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
@@ -54,8 +56,8 @@ export interface MetadataSubscription {
   readonly acceptsChunks: boolean;
 }
 
-/** The approximate heap overhead of one name in a topic filter. */
-const nameOverheadBytes = 64;
+/** The heap of one entry in a topic filter, without its name. */
+const filterEntryBytes = 32;
 
 export class MetadataApi {
   readonly #options: MetadataApiOptions;
@@ -108,7 +110,7 @@ export class MetadataApi {
 class MetadataSession implements StreamSession<MetadataSubscription> {
   readonly #stream: ClientStream<MetadataUpdate>;
   readonly #metadata: MetadataSource;
-  readonly #filterBytes: BudgetAccount;
+  readonly #filterBytes: StateAccount;
   readonly #unsent: BudgetAccount;
   readonly #unwatch: () => void;
   readonly #sendSoon: () => void;
@@ -131,7 +133,7 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
   ) {
     this.#stream = stream;
     this.#metadata = metadata;
-    this.#filterBytes = admission.metadataFilters.open(context.connection);
+    this.#filterBytes = admission.statePools.openSession(context.principal);
     this.#unsent = admission.unsentMetadata.open(context.connection);
     this.#sendSoon = oncePerTick(context, () => this.#sendUpdate());
     this.#unwatch = metadata.watch(() => this.#schedule());
@@ -144,7 +146,8 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
   }
 
   onRequest(request: MetadataSubscription): void {
-    this.#chargeFilter(request.topics ?? []);
+    const { topics = [] } = request;
+    this.#filterBytes.reserve(totalTextBytes(topics) + topics.length * filterEntryBytes);
     const filter = request.topics && new Set(request.topics);
     // The client's revision says nothing about topics that it has not been sent yet, which
     // includes those that its rights hid from it on an earlier stream.
@@ -181,14 +184,6 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
     this.#unsent.close();
     this.#isSubscribed = false;
     this.#stream.end();
-  }
-
-  #chargeFilter(topics: readonly string[]): void {
-    this.#filterBytes.set(topics.reduce((sum, name) => sum + nameOverheadBytes + name.length, 0));
-    const bytes = this.#filterBytes.connectionUsed;
-    if (bytes <= limits.maxRpcConnectionRequestBytes) return;
-    const message = `the topic names watched on this connection take ${bytes} bytes; expected at most ${limits.maxRpcConnectionRequestBytes}`;
-    throw new HighwaterError('OVERLOADED', message);
   }
 
   #schedule(): void {

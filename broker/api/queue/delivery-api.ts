@@ -117,7 +117,11 @@ export class DeliveryApi {
       waitMs: deadlineMs - clock.now(),
     };
     const partitions =
-      isWithinQuota && limited.maxRecords > 0 ? await this.#receive(queue, limited, context) : [];
+      isWithinQuota && limited.maxRecords > 0
+        ? await admission.statePools.whileWaiting(principal, request.partitions.length, () =>
+            this.#receive(queue, limited, context),
+          )
+        : [];
     for (const { batches } of partitions) quota.charge(principal, totalLength(batches));
     const { lockMs, attempts } = (this.#options.metadata.image.queues.get(queue.name) ?? queue)
       .settings;

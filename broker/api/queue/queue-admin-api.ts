@@ -7,6 +7,7 @@ import type {
 import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
+import { isOverStateQuota } from '../../../proto/model/client-state.ts';
 import { jobPageLimits } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
@@ -101,11 +102,12 @@ export class QueueAdminApi {
       request.routeOwner,
     );
     await createDeadLetterTopic(this.#options, context, request);
+    const before = this.#options.metadata.image.queues.get(request.name);
     const result = await changeQueue(this.#options, context, 'createQueue', {
       ...request,
       routeOwner,
     });
-    if (!request.validateOnly) await this.#initialize(request.name);
+    if (!request.validateOnly) await this.#initialize(context, request.name, before);
     return result;
   }
 
@@ -115,14 +117,17 @@ export class QueueAdminApi {
   ): Promise<{ revision: Revision }> {
     authorizeQueue(this.#options, context, 'alter-configs', request.name);
     const change = await this.#withWholeRoute(context, request);
+    // An undo must not go back to outdated settings.
+    if (request.set.has('queue.topics')) await waitForLatestMetadata(this.#options, context);
     const routeOwner = claimRoute(this.#options.admission, context, change.set, request.routeOwner);
     await createDeadLetterTopic(this.#options, context, request);
+    const before = this.#options.metadata.image.queues.get(request.name);
     const result = await changeQueue(this.#options, context, 'alterQueue', {
       ...change,
       routeOwner,
     });
     if (!request.validateOnly && request.set.has('queue.topics'))
-      await this.#initialize(request.name);
+      await this.#initialize(context, request.name, before);
     // Waits until the leaders know of a pause. One that cannot be reached learns of it with its metadata.
     if (!request.validateOnly && readQueueSettings(request.set).paused)
       await this.#options.progress.describe(request.name, result.revision).catch(() => undefined);
@@ -363,9 +368,34 @@ export class QueueAdminApi {
       : { ...request, set: new Map([...set, [kept, value]]) };
   }
 
-  /** Fixes where the queue starts, so that it misses no record written before its first worker runs. */
-  #initialize(name: string): Promise<void> {
-    return this.#options.progress.initialize(name, this.#partitionsOf(name));
+  /**
+   * Fixes where the queue starts, so that it misses no record written before its first worker runs. If
+   * its coordinator has no room for the partitions, this undoes the change that added them.
+   */
+  async #initialize(
+    context: RequestContext,
+    name: string,
+    before: QueueImage | undefined,
+  ): Promise<void> {
+    try {
+      await this.#options.progress.initialize(name, this.#partitionsOf(name));
+    } catch (error) {
+      if (!isOverStateQuota(error)) throw error;
+      const { topics = [] } = this.#options.metadata.image.queues.get(name)?.settings ?? {};
+      // The partitions that lack room were added to a topic earlier.
+      if (topics.every((topic) => before?.settings.topics.includes(topic))) return;
+      const undo = { requestId: '', name };
+      if (before === undefined) await changeQueue(this.#options, context, 'deleteQueue', undo);
+      else
+        await changeQueue(this.#options, context, 'alterQueue', {
+          ...undo,
+          set: before.config,
+          reset: [],
+          resetOthers: true,
+          routeOwner: before.routeOwner,
+        });
+      throw error;
+    }
   }
 
   #partitionsOf(name: string): TopicIdPartition[] {

@@ -1,3 +1,4 @@
+import { isOverStateQuota } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { defaultQueueSettings } from '../../../proto/model/queue-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -65,7 +66,10 @@ export class QueueMembershipApi {
       this.#options.admission.authorize(context, 'describe', { kind: 'topic', name });
     // In this order, a rejected worker leaves no queue behind.
     const assignment = await this.#heartbeat(context, request, subscription);
-    await ensureQueue(this.#options, context, request.queue);
+    await ensureQueue(this.#options, context, request.queue).catch(async (error: unknown) => {
+      if (isOverStateQuota(error)) await this.leave(context, request);
+      throw error;
+    });
     return assignment;
   }
 
@@ -90,14 +94,18 @@ export class QueueMembershipApi {
   ): Promise<WorkerAssignment> {
     const { admission, coordinator, metadata } = this.#options;
     const settings = metadata.image.queues.get(queue)?.settings ?? defaultQueueSettings;
-    const assigned = await coordinator.shardFor(queue).share.heartbeat(queue, {
-      memberId,
-      clientId: printableClientId(clientId),
-      clientHost: remoteHostOf(context),
-      sessionTimeoutMs: settings.sessionTimeoutMs,
-      topics: topics && [...new Set(topics)].sort(),
-      mayJoin,
-    });
+    const assigned = await coordinator.shardFor(queue).share.heartbeat(
+      queue,
+      {
+        memberId,
+        clientId: printableClientId(clientId),
+        clientHost: remoteHostOf(context),
+        sessionTimeoutMs: settings.sessionTimeoutMs,
+        topics: topics && [...new Set(topics)].sort(),
+        mayJoin,
+      },
+      context.principal.name,
+    );
     return {
       intervalMs: settings.heartbeatIntervalMs,
       assigned: assigned.filter(({ topic }) => admission.maySeeTopic(context, topic)),

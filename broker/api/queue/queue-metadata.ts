@@ -61,8 +61,9 @@ export async function changeQueue<Kind extends QueueChangeKind>(
   request: AdminChange<Kind>,
 ): Promise<{ revision: Revision }> {
   const { admission, controller, clock } = dependencies;
+  const owner = admission.ownerOf(context, request as Partial<AdminChange<'alterQueue'>>);
   const { revision } = await admission.audited(context, kind, request, () =>
-    controller.change(kind, scopeRequestId(context, kind, request), context),
+    controller.change(kind, scopeRequestId(context, kind, { ...request, owner }), context),
   );
   await waitForRevision(dependencies, revision, responseDeadline(context, clock), context.signal);
   return { revision };

@@ -98,7 +98,7 @@ export class TransactionApi {
   async init(
     context: RequestContext,
     transactionalId: string,
-    request: InitRequest,
+    request: Omit<InitRequest, 'owner'>,
   ): Promise<ProducerIdentity> {
     const shard = this.#shardFor(context, 'write', transactionalId);
     const { maxTimeoutMs } = this.#options.transactions;
@@ -109,7 +109,7 @@ export class TransactionApi {
         'INVALID_TRANSACTION_TIMEOUT',
         `the timeout is ${request.timeoutMs} ms; expected 1 to ${maxTimeoutMs} (the brokers' transaction-max-timeout-ms)`,
       );
-    return shard.init(transactionalId, request);
+    return shard.init(transactionalId, { ...request, owner: context.principal.name });
   }
 
   /** Adds all partitions to a TV1 transaction or, if any has a failure in the result, none. */

@@ -3,7 +3,11 @@
  * `npm run docs` writes them, and a test fails if the committed pages are stale.
  */
 
-import { brokerSettings, deadLetterSettings } from '../../../proto/model/broker-settings.ts';
+import {
+  brokerSettings,
+  deadLetterSettings,
+  stateSettings,
+} from '../../../proto/model/broker-settings.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
 import { groupSettings } from '../../../proto/model/group-settings.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -118,7 +122,7 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     'These can be set only for all brokers, like the [defaults for topics](#cluster-wide-defaults).',
     '',
-    ...table(deadLetterSettings),
+    ...table([...deadLetterSettings, ...stateSettings]),
     '',
   ].join('\n');
 }

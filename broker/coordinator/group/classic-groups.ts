@@ -6,7 +6,6 @@
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import {
-  addedBytes,
   type ClassicJoin,
   type ClassicSync,
   classicHead,
@@ -15,10 +14,8 @@ import {
   decideGeneration,
   decideSync,
   lateMembers,
-  limitShardBytes,
   phaseTimeoutMs,
   rebalanceInProgress,
-  storedBytes,
 } from './core/classic.ts';
 import {
   type ClassicHead,
@@ -64,23 +61,21 @@ const initialDelayMs = 500;
 export class ClassicGroups {
   readonly #host: GroupHost;
   readonly #barriers = new Map<string, Barrier>();
-  /** The metadata and assignments of all members. */
-  #bytes = 0;
 
   constructor(host: GroupHost) {
     this.#host = host;
   }
 
   /** Resolves when the member's generation has begun, which can take the rebalance timeout. */
-  async join(group: string, request: ClassicJoin): Promise<ClassicView> {
+  async join(group: string, request: ClassicJoin, principal?: string): Promise<ClassicView> {
     const { memberId, isNew } = request;
     const state = this.#host.open(group);
-    this.#host.checkGroupLimit(group);
-    const decision = limitShardBytes(state, decideClassicJoin(state, request), this.#bytes);
+    const decision = decideClassicJoin(state, request);
     if (decision.kind === 'rejected') return this.#host.reject(decision);
     // A member that retries while the log is blocked sends no heartbeats, but is alive.
     this.#markArrived(group, memberId);
     this.#host.writer.checkWritable();
+    this.#host.charge(group, decision.records, principal);
     if (isNew) this.#host.log('member-joined', state, [memberId]);
     this.#host.sessions.expect(group, memberId);
     this.#apply(group, decision, instanceFenced);
@@ -90,11 +85,12 @@ export class ClassicGroups {
   }
 
   /** Resolves when the leader's assignment is committed. */
-  async sync(group: string, request: ClassicSync): Promise<ClassicView> {
+  async sync(group: string, request: ClassicSync, principal?: string): Promise<ClassicView> {
     const state = this.#host.open(group);
-    const decision = limitShardBytes(state, decideSync(state, request), this.#bytes);
+    const decision = decideSync(state, request);
     if (decision.kind === 'rejected') return this.#host.reject(decision);
     this.#host.writer.checkWritable();
+    this.#host.charge(group, decision.records, principal);
     this.#apply(group, decision);
     return this.#waitOut('syncing', group, request.memberId);
   }
@@ -109,10 +105,10 @@ export class ClassicGroups {
     this.#apply(group, decision);
   }
 
-  /** Writes a downgrade, unless the shard has no space for another classic group. */
+  /** Writes a downgrade, unless the group's owner has no room for it. */
   downgrade(group: string, decision: Decided): void {
     const state = this.#state(group);
-    if ('code' in limitShardBytes(state, decision, this.#bytes)) return;
+    if (!this.#host.quota.fits(state, decision.records)) return;
     this.#host.log('group-downgraded', state, []);
     this.#apply(group, decision);
   }
@@ -147,10 +143,7 @@ export class ClassicGroups {
 
   /** Restarts every unfinished phase with its full timeout, since members must repeat their requests. */
   onLoaded(): void {
-    for (const { group, classicMembers } of this.#host.groups.values()) {
-      for (const member of classicMembers.values()) this.#bytes += storedBytes(group, member);
-      this.#followPhase(group);
-    }
+    for (const group of this.#host.groups.keys()) this.#followPhase(group);
   }
 
   close(error: HighwaterError): void {
@@ -174,7 +167,6 @@ export class ClassicGroups {
   /** Writes a decision. The waiting requests of members that it removes fail with `removal`. */
   #apply(group: string, { records }: Decided, removal = unknownMember): void {
     if (records.length === 0) return;
-    this.#bytes += addedBytes(this.#state(group), records);
     const removed = records.filter((record) => record.kind === 'member-removed');
     for (const { memberId } of removed) this.#host.sessions.remove(group, memberId);
     // Responses wait for the commit themselves.

@@ -29,12 +29,16 @@ import type { GroupHost } from './group-host.ts';
 interface MixedGroupHost extends GroupHost {
   catalog(group: string): TopicCatalog;
   /** Adds or updates a polling member. */
-  admit(state: GroupState, request: JoinRequest): Rejection | undefined;
+  admit(state: GroupState, request: JoinRequest, principal?: string): Rejection | undefined;
   apply(group: string, records: readonly GroupRecord[]): void;
 }
 
-/** Throws unless the client may describe the topics, whose partitions an assignment would reveal. */
-type AuthorizeTopics = (topics: readonly string[]) => void;
+/** The client that sent a request. */
+export interface ClassicCaller {
+  readonly principal: string;
+  /** Throws unless the client may describe the topics, whose partitions an assignment would reveal. */
+  authorizeTopics(topics: readonly string[]): void;
+}
 
 /** An issued ID is normally used within a round trip. A client whose ID was evicted asks again. */
 const maxIssuedIds = 4_096;
@@ -67,17 +71,13 @@ export class ClassicMembers {
   }
 
   /** Resolves when the member's generation has begun, which can take the rebalance timeout. */
-  async join(
-    group: string,
-    request: ClassicJoin,
-    authorize?: AuthorizeTopics,
-  ): Promise<ClassicView> {
+  async join(group: string, request: ClassicJoin, caller?: ClassicCaller): Promise<ClassicView> {
     const { memberId } = request;
     const state = this.#host.open(group);
     const join = { ...request, isNew: request.isNew || this.#issuedIds.has(memberId) };
     const view = isMixed(state)
-      ? this.#joinMixed(state, join, authorize)
-      : this.#joinClassic(group, join, authorize);
+      ? this.#joinMixed(state, join, caller)
+      : this.#joinClassic(group, join, caller);
     const after = this.#host.groups.get(group);
     if (after?.members.has(memberId) || after?.classicMembers.has(memberId))
       this.#issuedIds.delete(memberId);
@@ -85,19 +85,15 @@ export class ClassicMembers {
   }
 
   /** Resolves when the member's assignment is committed. */
-  async sync(
-    group: string,
-    request: ClassicSync,
-    authorize?: AuthorizeTopics,
-  ): Promise<ClassicView> {
+  async sync(group: string, request: ClassicSync, caller?: ClassicCaller): Promise<ClassicView> {
     const host = this.#host;
     const state = host.open(group);
-    if (!isMixed(state)) return this.#classic.sync(group, request);
+    if (!isMixed(state)) return this.#classic.sync(group, request, caller?.principal);
     const member = findMixedSender(state, request);
     if ('code' in member) return host.reject(member);
     const { memberId, generation, protocol = member.polling.classic.protocols[0] ?? '' } = request;
     const assignment = mixedAssignment(member, host.catalog(group));
-    authorize?.(decodeAssignment(assignment)?.map(({ topic }) => topic) ?? []);
+    caller?.authorizeTopics(decodeAssignment(assignment)?.map(({ topic }) => topic) ?? []);
     host.sessions.touch(group, memberId);
     await host.committed();
     return { ...followerView, memberId, generation, protocol, isAssigned: true, assignment };
@@ -126,32 +122,32 @@ export class ClassicMembers {
   async #joinClassic(
     group: string,
     join: ClassicJoin,
-    authorize?: AuthorizeTopics,
+    caller?: ClassicCaller,
   ): Promise<ClassicView> {
     try {
-      return await this.#classic.join(group, join);
+      return await this.#classic.join(group, join, caller?.principal);
     } catch (caught) {
       const isInterrupted = HighwaterError.from(caught).code === 'REBALANCE_IN_PROGRESS';
       if (!isInterrupted || !isMixed(this.#host.open(group))) throw caught;
-      return this.join(group, { ...join, isNew: false }, authorize);
+      return this.join(group, { ...join, isNew: false }, caller);
     }
   }
 
   async #joinMixed(
     state: GroupState,
     join: ClassicJoin,
-    authorize?: AuthorizeTopics,
+    caller?: ClassicCaller,
   ): Promise<ClassicView> {
     const host = this.#host;
     const { group } = state;
     const { memberId } = join;
     const request = classicAsJoin(state, join);
     if ('code' in request) return host.reject(request);
-    authorize?.(request.subscription.topics);
+    caller?.authorizeTopics(request.subscription.topics);
     host.sessions.touch(group, memberId);
     host.sessions.awaitRelease(group, memberId, undefined);
     host.writer.checkWritable();
-    const rejection = host.admit(state, request);
+    const rejection = host.admit(state, request, caller?.principal);
     if (rejection !== undefined) return host.reject(rejection);
     const generation = state.generation + 1;
     host.apply(group, decideRejoin(state, join, host.catalog(group)).records);

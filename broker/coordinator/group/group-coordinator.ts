@@ -32,6 +32,7 @@ export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupC
   const runtime: GroupCoordinator = new CoordinatorRuntime(
     {
       topic,
+      stateKind: 'groups',
       createShard: (shardOptions) =>
         new GroupShard({ ...shardOptions, image, patterns, logger, busyBytes }),
       onTopicsChanged(before) {

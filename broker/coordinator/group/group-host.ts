@@ -2,6 +2,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
 import type { GroupRecord, GroupState } from './core/group-state.ts';
 import type { Rejection } from './core/membership.ts';
+import type { GroupQuota } from './group-quota.ts';
 import type { MemberSessions } from './member-sessions.ts';
 
 /** The parts of the shard that classic groups and share groups run on. */
@@ -9,13 +10,15 @@ export interface GroupHost {
   readonly groups: ReadonlyMap<string, GroupState>;
   readonly clock: Clock;
   readonly sessions: MemberSessions;
+  readonly quota: Pick<GroupQuota, 'fits'>;
   readonly writer: Pick<
     ShardWriter<GroupRecord>,
     'isWritable' | 'checkWritable' | 'confirmLeadership'
   >;
   /** Returns a group, blank if it does not exist. Throws unless the shard can accept a request. */
   open(group: string): GroupState;
-  checkGroupLimit(group: string): void;
+  /** Call it just before writing a request's decision. Throws if the principal has no room for it. */
+  charge(group: string, records: readonly GroupRecord[], principal?: string): void;
   write(records: readonly GroupRecord[], done: CommitCallback): void;
   /** Resolves once everything written so far is committed. */
   committed(): Promise<void>;

@@ -1,14 +1,14 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { anonymousName } from '../../../proto/model/client-state.ts';
 import { isRedriveGroup } from '../../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type GroupSettings, readGroupSettings } from '../../../proto/model/group-settings.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { runSliced } from '../../../proto/runtime/sliced-work.ts';
 import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
-import type { CommitCallback } from '../runtime/shard-writer.ts';
+import { type CommitCallback, type EncodedDecision } from '../runtime/shard-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
 import { ClassicGroups } from './classic-groups.ts';
 import { ClassicMembers } from './classic-members.ts';
@@ -19,6 +19,7 @@ import {
   type GroupState,
   type Groups,
   groupType,
+  isBlank,
   type Member,
   memberCount,
   type PartitionKey,
@@ -61,6 +62,7 @@ import {
 } from './core/polling.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
 import type { GroupHost } from './group-host.ts';
+import { GroupQuota } from './group-quota.ts';
 import { type MemberConnection, MemberSessions } from './member-sessions.ts';
 import type { PatternMatcher } from './patterns.ts';
 import { decodeGroupRecord, encodeGroupRecord } from './record-codec.ts';
@@ -89,6 +91,10 @@ export interface GroupShardOptions extends ShardOptions {
 const groupStateMachine: StateMachine<Groups, GroupRecord> = {
   initialState: () => new Map(),
   replay,
+  chargeOf(groups, { group }) {
+    const state = groups.get(group);
+    return state && { owner: state.owner, bytes: state.bytes };
+  },
   encode: encodeGroupRecord,
   decode: decodeGroupRecord,
   describe: describeGroupRecord,
@@ -119,12 +125,16 @@ const eventMessages = {
   'group-deleted': 'Deleted the consumer group.',
 };
 
-/** The consumer groups of one `__groups` partition: their members, assignments and offsets. */
+/**
+ * The consumer groups of one `__groups` partition: their members, assignments and offsets. An
+ * operation that adds state takes the name of the principal to charge, by default the anonymous one.
+ */
 export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   readonly classic: ClassicMembers;
   readonly share: ShareGroups;
   readonly #options: GroupShardOptions;
   readonly #sessions: MemberSessions;
+  readonly #quota: GroupQuota;
   readonly #classicGroups: ClassicGroups;
   /** Not persisted, because a new coordinator rebalances every group. */
   readonly #pendingRebalances = new Set<string>();
@@ -140,6 +150,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   constructor(options: GroupShardOptions) {
     super(groupStateMachine, options);
     this.#options = options;
+    this.#quota = new GroupQuota(this.state, this.pool);
     const shared = { groups: this.state, clock: options.clock, writer: this.writer };
     this.#sessions = new MemberSessions({
       ...shared,
@@ -149,7 +160,8 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       ...shared,
       sessions: this.#sessions,
       open: (group) => this.#open(group),
-      checkGroupLimit: (group) => this.#checkGroupLimit(group),
+      quota: this.#quota,
+      charge: (group, records, principal) => this.#charge(group, records, principal),
       write: (records, done) => this.write(records, done),
       committed: () => this.writeAndWait([]),
       reject: (rejection) => this.writeAndWait([]).then(() => Promise.reject(toError(rejection))),
@@ -160,7 +172,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       {
         ...host,
         catalog: (group) => this.#catalog(group),
-        admit: (state, request) => this.#admit(state, request),
+        admit: (state, request, principal) => this.#admit(state, request, principal),
         apply: (group, records) => this.#apply(group, records),
       },
       this.#classicGroups,
@@ -169,9 +181,13 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   /** Adds or reconnects a member. Its assignments are sent to `connection`. Throws if rejected. */
-  join(group: string, request: JoinRequest, connection: MemberConnection): void {
+  join(
+    group: string,
+    request: JoinRequest,
+    connection: MemberConnection,
+    principal?: string,
+  ): void {
     this.checkReady();
-    this.#checkGroupLimit(group);
     const upgrade = decideUpgrade(this.state.get(group) ?? emptyGroup(group), this.#catalog(group));
     if (upgrade.kind === 'rejected') throw toError(upgrade);
     const { state } = upgrade;
@@ -187,6 +203,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const { records } = decision;
     // Without the lease, even resending an assignment takes a write, and nothing would retry it.
     if (records.length > 0 || !isLeaseHeld) this.writer.checkWritable();
+    this.#charge(group, [...upgrade.records, ...records], principal);
     this.#sessions.connect(group, request.memberId, connection);
     const existing = state.members.get(request.memberId);
     if (existing === undefined) this.#log('member-joined', state, [request.memberId]);
@@ -224,14 +241,14 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   /** Handles a KIP-848 heartbeat, which may join, resubscribe, release partitions or leave. */
-  async poll(group: string, poll: Poll): Promise<PollResult> {
+  async poll(group: string, poll: Poll, principal?: string): Promise<PollResult> {
     const state = this.#open(group);
     const isLeaving =
       poll.epoch === pollEpochs.leave ||
       (poll.epoch === pollEpochs.away && state.members.get(poll.memberId)?.instanceId === '');
     const rejection =
       checkPoll(state, poll, this.#catalog(group)) ??
-      (isLeaving ? undefined : this.#updatePollingMember(state, poll));
+      (isLeaving ? undefined : this.#updatePollingMember(state, poll, principal));
     if (rejection !== undefined) throw await this.readCommitted(() => toError(rejection));
     if (isLeaving) await this.removeMembers(group, [poll]);
     const result = this.#pollResult(group, poll);
@@ -280,13 +297,18 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   /** Commits offsets. Resolves to one error code per offset, undefined where it was accepted. */
-  async commit(group: string, commit: Commit): Promise<readonly (ErrorCode | undefined)[]> {
+  async commit(
+    group: string,
+    commit: Commit,
+    principal?: string,
+  ): Promise<readonly (ErrorCode | undefined)[]> {
     this.checkReady();
     this.#sessions.checkInOrder(group, commit);
     this.writer.checkWritable();
     const state = this.state.get(group) ?? emptyGroup(group);
     const decision = decideCommit(state, commit);
-    if (decision.records.length > 0) this.#checkGroupLimit(group);
+    if (commit.isRestore !== true) this.#charge(group, decision.records, principal);
+    else if (decision.records.length > 0) this.#setOwner(group, principal);
     const isClassic = state.classic ?? state.members.get(commit.memberId)?.polling?.classic;
     if (decision.records.length > 0 && isClassic) this.#sessions.touch(group, commit.memberId);
     await this.writeAndWait(decision.records);
@@ -363,6 +385,8 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
 
   /** Expires sessions and runs deferred rebalances. */
   tick(): void {
+    const relieved = this.#quota.takeRelieved();
+    if (relieved !== undefined) this.#pendingRebalances.add(relieved);
     this.#classicGroups.touchWaiting();
     for (const group of this.#sessions.expired()) this.#pendingExpiries.add(group);
     this.#runExpiries();
@@ -397,6 +421,20 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   protected onClosed(error: HighwaterError): void {
     this.#sessions.close(error);
     this.#classicGroups.close(error);
+  }
+
+  /** Also deletes the owner's record of a group that the decision has removed or left blank. */
+  protected override applyDecision(
+    records: readonly GroupRecord[],
+    encoded: EncodedDecision,
+    done: CommitCallback,
+  ): void {
+    const [first] = records;
+    const before = first && first.kind !== 'owner' ? this.state.get(first.group) : undefined;
+    super.applyDecision(records, encoded, done);
+    if (before === undefined || before.owner === anonymousName) return;
+    if (!this.state.has(before.group) || isBlank(before))
+      this.#setOwner(before.group, anonymousName);
   }
 
   #open(group: string): GroupState {
@@ -442,7 +480,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   }
 
   /** Adds or updates a polling member. */
-  #admit(current: GroupState, request: JoinRequest): Rejection | undefined {
+  #admit(current: GroupState, request: JoinRequest, principal?: string): Rejection | undefined {
     const { group } = current;
     const upgrade = decideUpgrade(current, this.#catalog(group));
     // To Kafka's clients, a group that cannot be upgraded is not a consumer group.
@@ -452,8 +490,8 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const join = decideJoin(state, request, this.#catalog(group), { deferRebalance });
     if (join.kind === 'rejected') return join;
     if (join.records.length === 0) return undefined;
-    this.#checkGroupLimit(group);
     this.writer.checkWritable();
+    this.#charge(group, [...upgrade.records, ...join.records], principal);
     if (!state.members.has(request.memberId)) this.#log('member-joined', state, [request.memberId]);
     if (deferRebalance) this.#deferRebalance(state);
     this.#sessions.expect(group, request.memberId);
@@ -477,11 +515,11 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     else this.#pendingRebalances.add(group);
   }
 
-  #updatePollingMember(state: GroupState, poll: Poll): Rejection | undefined {
+  #updatePollingMember(state: GroupState, poll: Poll, principal?: string): Rejection | undefined {
     const { group } = state;
     this.#sessions.touch(group, poll.memberId);
     const request = pollAsJoin(state, poll, this.#settings(group));
-    const rejection = request && this.#admit(state, request);
+    const rejection = request && this.#admit(state, request, principal);
     if (rejection !== undefined) return rejection;
     const { records } = decideProgress(this.state.get(group) ?? state, poll);
     if (records.length > 0) this.writer.checkWritable();
@@ -531,15 +569,15 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       this.#pendingRebalances.delete(group);
       this.#downgradeIfClassic(group);
       const state = this.state.get(group) ?? emptyGroup(group);
-      this.#apply(group, decideRebalance(state, this.#catalog(group)).records);
+      this.#apply(group, decideRebalance(state, this.#affordableCatalog(state)).records);
       yield 1 + 20 * state.members.size;
     }
   }
 
   #removeMembers(state: GroupState, members: readonly string[], done?: CommitCallback): void {
-    const deferRebalance = this.#shouldDeferRebalance(state.group);
+    const deferRebalance = this.#shouldDeferRebalance(state.group) && !this.#quota.isTight(state);
     if (deferRebalance) this.#deferRebalance(state);
-    const { records } = decideRemoval(state, members, this.#catalog(state.group), {
+    const { records } = decideRemoval(state, members, this.#affordableCatalog(state), {
       deferRebalance,
     });
     this.#apply(state.group, records, done);
@@ -580,20 +618,24 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     };
   }
 
-  /** The error is not OVERLOADED, which a consumer would silently retry forever. */
-  #checkGroupLimit(group: string): void {
-    const maxGroups = limits.maxShardGroups;
-    if (this.state.has(group) || this.state.size < maxGroups) return;
-    const groups = this.state.size + 1;
-    throw new HighwaterError(
-      'INVALID_REQUEST',
-      `cannot create group ${JSON.stringify(group)}: its __groups partition would hold ${groups} groups; expected at most ${maxGroups}. Delete unused groups.`,
-      { details: { groups, to: maxGroups } },
-    );
+  #charge(group: string, records: readonly GroupRecord[], principal = anonymousName): void {
+    if (this.#quota.check(group, records, principal)) this.#setOwner(group, principal);
+  }
+
+  #setOwner(group: string, owner = anonymousName): void {
+    this.write([{ kind: 'owner', group, owner }], () => undefined);
+  }
+
+  /** The catalog for a rebalance that cannot be refused, because no request asked for it. */
+  #affordableCatalog(state: GroupState): TopicCatalog {
+    return {
+      ...this.#catalog(state.group),
+      affordablePartitions: (wanted) => this.#quota.affordablePartitions(state, wanted),
+    };
   }
 
   #settings(group: string): GroupSettings {
-    return readGroupSettings(this.#options.image().groupConfigs.get(group));
+    return readGroupSettings(this.#options.image().groupConfigs.get(group)?.config);
   }
 
   #findIfReady(group: string): GroupState | undefined {

@@ -13,6 +13,7 @@ import {
   type PartitionKey as PartitionKeyMessage,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { anonymousName } from '../../../proto/model/client-state.ts';
 import { partitionNumber, producerId, type TopicId } from '../../../proto/model/ids.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
@@ -65,6 +66,8 @@ function keyOf(record: GroupRecord): Pick<GroupRecordKey, 'kind'> & Partial<type
     case 'head':
     case 'head-removed':
       return { kind: 'head' };
+    case 'owner':
+      return { kind: 'owner' };
     case 'member':
     case 'classic-member':
     case 'share-member':
@@ -91,6 +94,8 @@ function bodyOf(record: GroupRecord): Body {
   switch (record.kind) {
     case 'head':
       return { kind: 'head', value: record };
+    case 'owner':
+      return record.owner === anonymousName ? undefined : { kind: 'owner', value: record };
     case 'member':
       return { kind: 'member', value: memberMessage(record.member) };
     case 'classic-member':
@@ -126,6 +131,8 @@ function toRecord(key: GroupRecordKey, body: Body): GroupRecord | undefined {
       const phase = classicPhases.find((known) => known === classic.phase);
       return phase && { kind: 'head', group, ...head, assignor, classic: { ...classic, phase } };
     }
+    case 'owner':
+      return { kind: 'owner', group, ...body.value };
     case 'shareMember':
       return { kind: 'share-member', group, member: { ...body.value, memberId } };
     case 'classicMember':
@@ -153,6 +160,8 @@ function toTombstone(key: GroupRecordKey): GroupRecord | undefined {
   switch (key.kind) {
     case 'head':
       return { kind: 'head-removed', group };
+    case 'owner':
+      return { kind: 'owner', group, owner: anonymousName };
     case 'member':
       return { kind: 'member-removed', group, memberId };
     case 'wait':

@@ -38,6 +38,7 @@ export class ShareGroups {
   async heartbeat(
     group: string,
     heartbeat: ShareHeartbeat,
+    principal?: string,
   ): Promise<AssignedShareMember['assigned']> {
     const host = this.#host;
     const { memberId } = heartbeat;
@@ -46,8 +47,8 @@ export class ShareGroups {
     const decision = decideShareHeartbeat(state, heartbeat);
     if (decision.kind === 'rejected') return host.reject(decision);
     if (decision.records.length > 0) {
-      host.checkGroupLimit(group);
       host.writer.checkWritable();
+      host.charge(group, decision.records, principal);
       if (!state.shareMembers.has(memberId)) host.log('member-joined', state, [memberId]);
       host.sessions.expect(group, memberId);
       this.#write(group, decision.records);

@@ -36,6 +36,7 @@ export function createLockCoordinator(options: LockCoordinatorOptions): LockCoor
   const runtime = new CoordinatorRuntime(
     {
       topic,
+      stateKind: 'locks',
       createShard: (shard, partition) =>
         new LockShard({ ...shard, partition, brokerLeaseMs, counters }),
     },

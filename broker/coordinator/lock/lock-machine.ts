@@ -7,8 +7,10 @@ import {
 import type { StateMachine, StoredRecord } from '../runtime/state-machine.ts';
 import {
   type ClaimRef,
+  claimCharge,
   claimRemoval,
   emptyLockTable,
+  findClaim,
   type LockRecord,
   type LockTable,
   replayLockRecord,
@@ -18,6 +20,10 @@ import {
 export const lockMachine: StateMachine<LockTable, LockRecord> = {
   initialState: emptyLockTable,
   replay: replayLockRecord,
+  chargeOf(table, record) {
+    const claim = 'claimId' in record ? findClaim(table, record) : undefined;
+    return claim && claimCharge(claim);
+  },
   encode,
   decode,
   describe: (removal) =>

@@ -8,6 +8,7 @@ import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shar
 import {
   type ClaimRef,
   type ClaimTerms,
+  claimCharge,
   claimRemoval,
   decideEnqueue,
   decideSuccession,
@@ -40,9 +41,6 @@ export interface LockWait {
   readonly signal: AbortSignal;
 }
 
-/** Allows for a waiting request per claim, and as many watchers. */
-const maxWaitingRequests = 2 * limits.maxLockClaimsPerShard;
-
 /** Serves the locks of one `__locks` partition. The decisions are in `core/lock-table.ts`. */
 export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
   readonly #options: LockShardOptions;
@@ -50,7 +48,6 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
   readonly #source: TokenSource;
   /** By lock name: called after each change of that lock. */
   readonly #listeners = new Map<string, Set<() => void>>();
-  #waitingRequests = 0;
 
   constructor(options: LockShardOptions) {
     super(lockMachine, options);
@@ -73,6 +70,7 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
         await this.proveLeadership();
         return 0n;
       }
+      this.pool.check(request.principal, claimCharge(request).bytes, 'more');
       this.#apply(name, [decideEnqueue(this.state, request)]);
       renewClaim(this.state, request, nowMs);
       this.#advance(name, nowMs);
@@ -202,11 +200,6 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
   async #waitFor(name: string, condition: () => boolean, wait: LockWait): Promise<void> {
     const isDone = (): boolean => !this.isReady || condition();
     if (isDone()) return;
-    if (this.#waitingRequests >= maxWaitingRequests)
-      throw new HighwaterError(
-        'OVERLOADED',
-        `${maxWaitingRequests} requests are already waiting at this lock coordinator; retry later`,
-      );
     const subscribe = (wake: () => void): (() => void) => {
       // Checked here, so that a release wakes one waiter and not the whole queue.
       const notify = (): void => {
@@ -219,13 +212,10 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
         if (listeners.size === 0) this.#listeners.delete(name);
       };
     };
-    this.#waitingRequests++;
     try {
       await waitUntil(isDone, { ...wait, clock: this.#clock, subscribe });
     } catch (cause) {
       throw new HighwaterError('CANCELLED', 'the client stopped waiting for the lock', { cause });
-    } finally {
-      this.#waitingRequests--;
     }
   }
 }

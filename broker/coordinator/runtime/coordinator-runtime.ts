@@ -11,6 +11,7 @@ import {
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
+import type { StateKind } from '../../../proto/model/client-state.ts';
 import {
   type CoordinatorFailure,
   describeCoordinatorFailure,
@@ -27,6 +28,7 @@ import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import type { StatePools } from '../../cluster/state-pools.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import { logName } from '../../storage/log-key.ts';
@@ -43,6 +45,7 @@ export interface CoordinatorOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly statePools: StatePools;
   readonly image: () => MetadataImage;
   /** Calls `listener` after each metadata change. Returns a function that unsubscribes. */
   readonly watchImage: (listener: () => void) => () => void;
@@ -55,6 +58,7 @@ export interface CoordinatorOptions {
 /** The part that differs between coordinators. */
 export interface CoordinatorDefinition<Shard> {
   readonly topic: InternalTopic;
+  readonly stateKind: StateKind;
   createShard(options: ShardOptions, partition: PartitionNumber): Shard;
   /** Called after a topic, partition or ACL has changed, with the previous image. */
   onTopicsChanged?(before: MetadataImage): void;
@@ -388,14 +392,25 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     if (current?.epoch === epoch) return;
     this.#shards.delete(replica);
     this.#failures.delete(replica);
-    current?.shard.close();
+    if (current !== undefined) this.#closeShard(current.shard);
     if (epoch !== undefined && !this.#isClosed) this.#load(replica, epoch);
+  }
+
+  #closeShard(shard: Shard): void {
+    shard.close();
+    this.#options.statePools.close(shard.pool);
   }
 
   #load(replica: Partition, epoch: LeaderEpoch): void {
     const { clock, logger } = this.#options;
+    const { stateKind, topic } = this.#definition;
     const shard = this.#definition.createShard(
       {
+        pool: this.#options.statePools.open(
+          stateKind,
+          `${topic.name}/${replica.partition}`,
+          this.partitionCount,
+        ),
         log: new PartitionCoordinatorLog(replica, epoch, clock),
         clock,
         onFailed: (cause) =>
@@ -427,7 +442,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   }
 
   #reloadLater(replica: Partition, shard: Shard, report: () => void): void {
-    shard.close();
+    this.#closeShard(shard);
     if (this.#shards.get(replica)?.shard !== shard) return;
     report();
     this.#options.clock.after(reloadDelayMs, () => this.#reload(replica, shard));

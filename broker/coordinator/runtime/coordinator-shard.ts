@@ -1,3 +1,4 @@
+import type { StatePool } from '../../../proto/metadata/state-pool.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
@@ -11,6 +12,8 @@ import type { StateMachine } from './state-machine.ts';
 import { UnreadableRecords } from './unreadable-records.ts';
 
 export interface ShardOptions extends ShardWriterOptions {
+  /** Follows the shard's state. An operation that adds state checks it before writing. */
+  readonly pool: StatePool;
   /** Called when a failed append has closed the shard. This broker may still be the leader. */
   onFailed(cause: HighwaterError): void;
 }
@@ -25,6 +28,7 @@ export interface ShardOptions extends ShardWriterOptions {
  * writable before they write.
  */
 export abstract class CoordinatorShard<State, Change> {
+  readonly pool: StatePool;
   protected readonly state: State;
   protected readonly writer: ShardWriter<Change>;
   readonly #machine: StateMachine<State, Change>;
@@ -33,10 +37,11 @@ export abstract class CoordinatorShard<State, Change> {
   #phase: 'loading' | 'unreadable' | 'ready' | 'closed' = 'loading';
 
   constructor(machine: StateMachine<State, Change>, options: ShardOptions) {
-    this.#machine = machine;
+    this.#machine = withCharges(machine, options.pool);
     this.#options = options;
+    this.pool = options.pool;
     this.state = machine.initialState();
-    this.#unreadable = new UnreadableRecords(machine, this.state);
+    this.#unreadable = new UnreadableRecords(this.#machine, this.state);
     this.writer = new ShardWriter(machine, options, (cause) => {
       this.close();
       options.onFailed(cause);
@@ -118,7 +123,7 @@ export abstract class CoordinatorShard<State, Change> {
    * reloads the shard, because the caller may already have acted on it.
    */
   protected write(records: readonly Change[], onCommitted: CommitCallback): void {
-    this.#apply(records, this.writer.encode(records), onCommitted);
+    this.applyDecision(records, this.writer.encode(records), onCommitted);
   }
 
   /**
@@ -130,7 +135,9 @@ export abstract class CoordinatorShard<State, Change> {
     const encoded = this.writer.encode(records);
     if (encoded instanceof HighwaterError) return Promise.reject(encoded);
     return new Promise((resolve, reject) => {
-      this.#apply(records, encoded, (error) => (error === undefined ? resolve() : reject(error)));
+      this.applyDecision(records, encoded, (error) =>
+        error === undefined ? resolve() : reject(error),
+      );
     });
   }
 
@@ -151,11 +158,31 @@ export abstract class CoordinatorShard<State, Change> {
     return result;
   }
 
-  #apply(records: readonly Change[], encoded: EncodedDecision, done: CommitCallback): void {
+  /** Every write passes through here. */
+  protected applyDecision(
+    records: readonly Change[],
+    encoded: EncodedDecision,
+    done: CommitCallback,
+  ): void {
     const nowMs = this.#options.clock.wall();
     for (const record of records) this.#machine.replay(this.state, record, nowMs);
     this.writer.append(encoded, done);
   }
+}
+
+/** Makes each record update its owner's charge, so that a load arrives at the same charges (rule S68). */
+function withCharges<State, Change>(
+  machine: StateMachine<State, Change>,
+  pool: StatePool,
+): StateMachine<State, Change> {
+  return {
+    ...machine,
+    replay(state, record, timestampMs) {
+      const before = machine.chargeOf(state, record);
+      machine.replay(state, record, timestampMs);
+      pool.replace(before, machine.chargeOf(state, record));
+    },
+  };
 }
 
 export function coordinatorLoading(): HighwaterError {

@@ -1,3 +1,4 @@
+import type { StateCharge } from '../../../proto/model/client-state.ts';
 /**
  * The pure definition of a coordinator: its state, its records and their encoding.
  *
@@ -9,6 +10,8 @@ export interface StateMachine<State, Change> {
   initialState(): State;
   /** Applies one record. This is the only way the state changes, both live and during a load. */
   replay(state: State, record: Change, timestampMs: number): void;
+  /** The current charge for the entry that a record changes, or undefined if it does not exist. */
+  chargeOf(state: State, record: Change): StateCharge | undefined;
   /** Throws for a record that `decode` would not return. Use `encodeStored`, which ensures that. */
   encode(record: Change): StoredRecord;
   /** Returns undefined for an unknown record, and throws for a malformed one. Both fail the load. */

@@ -84,7 +84,12 @@ export class TransactionCoordinator {
     this.#producerIds = new ProducerIdAllocator(options.controller);
     this.guard = new ParticipantGuard(options);
     this.runtime = new CoordinatorRuntime(
-      { topic, createShard: (shard) => this.#createShard(shard), onTick: () => this.#expireIds() },
+      {
+        topic,
+        stateKind: 'transactions',
+        createShard: (shard) => this.#createShard(shard),
+        onTick: () => this.#expireIds(),
+      },
       options,
     );
     this.#unwatchImage = options.watchImage(() => {

@@ -1,7 +1,6 @@
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
@@ -21,6 +20,7 @@ import {
   type TransactionRecord,
   type TransactionState,
   type Transactions,
+  transactionCharge,
 } from './core/transaction-state.ts';
 import {
   answerInquiry,
@@ -74,8 +74,12 @@ interface Completion {
 type Decide = (state: TransactionState | undefined, context: TransitionContext) => Transition;
 
 const transactionStateMachine: StateMachine<Transactions, TransactionRecord> = {
-  initialState: () => ({ byId: new Map(), byWriter: new Map(), participantCount: 0 }),
+  initialState: () => ({ byId: new Map(), byWriter: new Map() }),
   replay: replayTransaction,
+  chargeOf({ byId }, { transactionalId }) {
+    const state = byId.get(transactionalId);
+    return state && transactionCharge(transactionalId, state);
+  },
   encode: encodeTransactionRecord,
   decode: decodeTransactionRecord,
   describe: ({ transactionalId }) => `transactional ID ${JSON.stringify(transactionalId)}`,
@@ -113,12 +117,9 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
 
   /** Resolves to the producer's identity, once its predecessor's transaction has finished. */
   async init(id: string, request: InitRequest): Promise<ProducerIdentity> {
-    const state = await this.#transition(id, (before, context) => {
-      if (before !== undefined || this.state.byId.size < limits.maxShardTransactionalIds)
-        return decideInit(before, request, context);
-      const reason = `its coordinator already has ${limits.maxShardTransactionalIds} IDs; reuse IDs, or lower transactional-id-retention-ms`;
-      return { kind: 'rejected', code: 'INVALID_REQUEST', reason };
-    });
+    const state = await this.#transition(id, (before, context) =>
+      decideInit(before, request, context),
+    );
     if (isEnding(state)) await this.#waitForMarkers(id);
     return state.producer;
   }
@@ -272,6 +273,7 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
           await this.proveLeadership();
           throw transactionalIdError(id, decision.code, decision.reason);
         case 'accepted':
+          this.#checkQuota(id, before, decision.state);
           await (decision.state === before
             ? this.proveLeadership()
             : this.#storeAndWait(id, decision.state));
@@ -295,6 +297,15 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
         'DISK_FULL',
         "its coordinator's disk is full, so transactions can only end",
       );
+  }
+
+  /** Throws if the ID grows beyond its owner's quota. Nothing stops a transaction from ending. */
+  #checkQuota(id: string, before: TransactionState | undefined, after: TransactionState): void {
+    if (after === before || isEnding(after)) return;
+    const { owner, bytes } = transactionCharge(id, after);
+    if (before === undefined) return this.pool.check(owner, bytes, 'new');
+    const added = bytes - transactionCharge(id, before).bytes;
+    this.pool.check(owner, added, after.phase === 'open' ? 'transient' : 'more');
   }
 
   #storeAndWait(id: string, state: TransactionState): Promise<void> {
@@ -405,7 +416,6 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
     return {
       wallMs: Math.max(0, Math.floor(clock.wall())),
       maxEpoch,
-      participantCount: this.state.participantCount,
     };
   }
 }

@@ -82,6 +82,7 @@ function registerAdminService(router: MethodRouter, { admin, access, nodes }: Br
   router.unary(adminService.listUsers, async (context) => ({
     users: await access.listUsers(context),
   }));
+  router.unary(adminService.describeQuotaUsage, (context) => access.describeUsage(context));
   router.unary(adminService.listQuotas, async (context) => ({
     quotas: await access.listQuotas(context),
   }));

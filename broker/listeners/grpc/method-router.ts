@@ -11,6 +11,7 @@ import {
 } from '../../../proto/runtime/rpc.ts';
 import type { Admission, IncomingRequest } from '../../api/admission.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../../api/request.ts';
+import { sessionBytes } from '../../cluster/state-pools.ts';
 
 /** This broker's identity, from its data directory. Clients can arrive before any metadata. */
 export interface BrokerIdentity {
@@ -56,6 +57,9 @@ export class MethodRouter {
     const limited = { ...method, request: withRequestLimits(method.request) };
     this.#registry.stream(limited, (stream, call) => {
       const context = this.#admission.admit(this.#accept(call));
+      const account = this.#admission.statePools
+        .openSession(context.principal)
+        .reserve(sessionBytes.call);
       const session = binding.open(context, {
         send: (response, onSent) => stream.send(binding.encode(response), onSent),
         pause: () => stream.pause(),
@@ -77,6 +81,7 @@ export class MethodRouter {
         onDrain: () => session.onDrain(),
         onClose() {
           unwatch();
+          account.close();
           session.onClose();
         },
       };

@@ -138,7 +138,9 @@ export function fixedMetricsView(hideNames: boolean): MetricsView {
   return {
     key: hideNames ? '' : 'all',
     isVisible: (labels) =>
-      !hideNames || resourceLabels.every(([label]) => labels[label] === undefined),
+      !hideNames ||
+      (labels['principal'] === undefined &&
+        resourceLabels.every(([label]) => labels[label] === undefined)),
   };
 }
 
@@ -156,6 +158,7 @@ export function metricsAccessCheck(
     return {
       key: seesNames ? `${principal.host} ${permissionsKey(principal)}` : '',
       isVisible: (labels) =>
+        (labels['principal'] === undefined || seesNames) &&
         resourceLabels.every(
           ([label, kind]) =>
             labels[label] === undefined ||

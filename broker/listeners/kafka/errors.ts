@@ -61,6 +61,7 @@ const commonCodes: CodeTable = {
   RECORD_TOO_LARGE: 'MESSAGE_TOO_LARGE',
   MESSAGE_TOO_LARGE: 'MESSAGE_TOO_LARGE',
   GUARD_REQUIRED: 'INVALID_RECORD',
+  STATE_QUOTA_EXCEEDED: 'POLICY_VIOLATION',
 };
 
 /** A request can need permissions on several resources, and the code names the one that failed. */
@@ -167,6 +168,7 @@ const coordinatorCodes: CodeTable = {
 export const heartbeatError = createMapping('COORDINATOR_NOT_AVAILABLE', {
   ...coordinatorCodes,
   PERMISSION_DENIED: 'GROUP_AUTHORIZATION_FAILED',
+  STATE_QUOTA_EXCEEDED: 'GROUP_MAX_SIZE_REACHED',
 });
 
 /** For all other requests about groups and their offsets. */
@@ -174,6 +176,12 @@ export const groupError: ErrorMapping = (error) =>
   error.code === 'INVALID_REQUEST' && resourceTypeOf(error) === 'group'
     ? kafkaError('INVALID_GROUP_ID', error.message)
     : heartbeatError(error);
+
+/** For OffsetCommit and TxnOffsetCommit. */
+export const commitError: ErrorMapping = (error) =>
+  error.code === 'STATE_QUOTA_EXCEEDED'
+    ? kafkaError('INVALID_COMMIT_OFFSET_SIZE', error.message)
+    : groupError(error);
 
 /** Like `groupError`, for one item of a request. Undefined means success. */
 export function groupErrorCode(code: ErrorCode | undefined): number {

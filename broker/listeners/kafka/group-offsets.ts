@@ -20,7 +20,7 @@ import {
 } from '../../api/group/group-api.ts';
 import type { TopicPartitions } from '../../api/group/topic-partitions.ts';
 import { noTopicId } from '../../api/hosted-partitions.ts';
-import { groupError } from './errors.ts';
+import { commitError, groupError } from './errors.ts';
 import { lookupError, toPartitionRef, toTopicRef } from './partitions.ts';
 import { servePerKey } from './per-key.ts';
 import type { KafkaContext, KafkaRouter } from './router.ts';
@@ -69,7 +69,7 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
         }),
       ),
     fail(error, { topics }) {
-      const { errorCode } = groupError(error);
+      const { errorCode } = commitError(error);
       return withErrorCodes(topics, () => errorCode);
     },
   });

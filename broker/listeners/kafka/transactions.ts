@@ -19,7 +19,7 @@ import type { CommitResult, GroupOffset } from '../../api/group/group-api.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import {
   asAbortable,
-  groupError,
+  commitError,
   type KafkaError,
   kafkaError,
   topicError,
@@ -83,7 +83,8 @@ export function registerTransactions(
       ),
     fail(error, { topics }, { version }) {
       // Clients do not expect CONCURRENT_TRANSACTIONS from a group's coordinator.
-      const mapped = error.retriable ? groupError(error) : producerError(error, false);
+      const isAboutGroup = error.retriable || error.code === 'STATE_QUOTA_EXCEEDED';
+      const mapped = isAboutGroup ? commitError(error) : producerError(error, false);
       const { errorCode } = version >= firstAbortableVersion ? asAbortable(mapped) : mapped;
       return withErrorCodes(topics, () => errorCode);
     },

@@ -7,6 +7,7 @@
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { anonymousName, type StateCharge } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber, type TopicIdPartition, type TopicRef } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
@@ -29,6 +30,8 @@ export interface SharePosition {
 }
 
 export interface ShareHead {
+  /** The principal that is charged for the share partition. */
+  readonly owner: string;
   readonly leaderEpoch: number;
   readonly session: string;
   readonly sequence: number;
@@ -50,10 +53,12 @@ export type QueueRecord =
   | ({ readonly kind: 'block'; readonly share: string } & EncodedBlock)
   | { readonly kind: 'no-op' };
 
-/** Both maps are keyed by `shareKey`. */
+/** All maps are keyed by `shareKey`. */
 export interface ShareStore {
   readonly heads: Map<string, ShareHead>;
   readonly blocks: Map<string, Map<number, Buffer>>;
+  /** What the blocks are charged. */
+  readonly blockBytes: Map<string, number>;
 }
 
 interface SessionRequest {
@@ -71,6 +76,8 @@ const beginning: SharePosition = {
   deadCount: 0,
 };
 const lostHead: ShareHead = {
+  // The next session names the owner again.
+  owner: anonymousName,
   leaderEpoch: 0,
   session: '',
   sequence: 0,
@@ -90,6 +97,24 @@ export function parseShareKey(key: string): ShareId {
   };
 }
 
+/**
+ * The heap of a share partition, here and on its leader. The coordinator counts both, because it alone
+ * can tell a new share partition from one that has changed leaders.
+ */
+const sharePartitionBytes = 10_240;
+
+/** The heap of a stored block. Its contents are outside the heap, and count a sixteenth. */
+function blockBytes(length: number): number {
+  return length === 0 ? 0 : 256 + Math.ceil(length / 16);
+}
+
+export function shareCharge(store: ShareStore, share: string): StateCharge | undefined {
+  const head = store.heads.get(share);
+  return (
+    head && { owner: head.owner, bytes: sharePartitionBytes + (store.blockBytes.get(share) ?? 0) }
+  );
+}
+
 export function replayQueueRecord(store: ShareStore, record: QueueRecord): void {
   if (record.kind === 'no-op') return;
   const { share } = record;
@@ -99,10 +124,14 @@ export function replayQueueRecord(store: ShareStore, record: QueueRecord): void 
     return;
   }
   const blocks = store.blocks.get(share) ?? new Map<number, Buffer>();
+  const added = blockBytes(record.value.length) - blockBytes(blocks.get(record.block)?.length ?? 0);
+  store.blockBytes.set(share, (store.blockBytes.get(share) ?? 0) + added);
   if (record.value.length === 0) blocks.delete(record.block);
   else blocks.set(record.block, copyUnpooled(record.value));
-  if (blocks.size === 0) store.blocks.delete(share);
-  else store.blocks.set(share, blocks);
+  if (blocks.size === 0) {
+    store.blocks.delete(share);
+    store.blockBytes.delete(share);
+  } else store.blocks.set(share, blocks);
 }
 
 /** Where a queue starts without a stored position. A recreated topic is newer than the queue, and is read in full. */
@@ -120,7 +149,8 @@ export function startInTopic(
  */
 export function decideOpen(
   store: ShareStore,
-  request: SessionRequest & Pick<ShareHead, 'leaderEpoch' | 'revision' | 'partitionCount'>,
+  request: SessionRequest &
+    Pick<ShareHead, 'owner' | 'leaderEpoch' | 'revision' | 'partitionCount'>,
 ): ShareHead {
   const { share, session, revision } = request;
   const head = store.heads.get(share);
@@ -128,6 +158,7 @@ export function decideOpen(
   const id = parseShareKey(share);
   const { partitionCount } = head ?? anyHeadOfTopic(store, id, request.partitionCount) ?? request;
   return {
+    owner: request.owner,
     leaderEpoch: request.leaderEpoch,
     session,
     sequence: 0,
@@ -135,6 +166,16 @@ export function decideOpen(
     position: head?.position ?? (id.partition < partitionCount ? request.position : beginning),
     partitionCount,
   };
+}
+
+/** The room that opening needs. A topic's first share partition needs room for all, so that none or all start. */
+export function bytesToOpen(
+  store: ShareStore,
+  { share, partitionCount }: { readonly share: string; readonly partitionCount: number },
+): number {
+  if (store.heads.has(share)) return 0;
+  const isFirst = anyHeadOfTopic(store, parseShareKey(share), partitionCount) === undefined;
+  return sharePartitionBytes * (isFirst ? Math.max(1, partitionCount) : 1);
 }
 
 function anyHeadOfTopic(

@@ -8,6 +8,7 @@ import {
   formatNamePattern,
   operationsByResourceType,
 } from '../../../proto/model/acls.ts';
+import { usedRatio } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { hasLimits, quotaLimitNames } from '../../../proto/model/quotas.ts';
 import { expandAcls } from '../../admin/access-admin.ts';
@@ -202,6 +203,12 @@ export const quotaSetCommand: Command = {
       value: 'NUMBER',
       description: 'Open connections per broker. 0 removes the limit.',
     },
+    {
+      name: 'state',
+      value: 'PERCENT',
+      description:
+        'Share of the memory for groups, transactions, locks, queues and sessions. 0 restores the default of 50.',
+    },
     ...clusterOptions,
   ],
   examples: [
@@ -214,8 +221,10 @@ export const quotaSetCommand: Command = {
       produceBytesPerSecond: sizeOption(context, 'produce'),
       fetchBytesPerSecond: sizeOption(context, 'fetch'),
       connections: integerOption(context, 'connections', 0),
+      statePercentage: integerOption(context, 'state', 0),
     };
-    if (!hasLimits(quota)) throw new UsageError('expected --produce, --fetch or --connections');
+    if (!hasLimits(quota))
+      throw new UsageError('expected --produce, --fetch, --state or --connections');
     return withClient(context, async ({ admin }) => {
       await admin.quotas.set(principal, quota, { signal: context.signal });
       context.output.result(`Set the quota of ${principal}.`, { principal, ...quota });
@@ -236,6 +245,55 @@ export const quotaListCommand: Command = {
       );
       return exitCodes.ok;
     }),
+};
+
+export const quotaUsageCommand: Command = {
+  options: clusterOptions,
+  examples: ['highwater quota usage'],
+  run: (context) =>
+    withClient(context, async ({ admin }) => {
+      const options = { signal: context.signal };
+      const { brokers } = await admin.describeCluster(options);
+      const reports = brokers
+        .filter(({ state }) => state !== 'fenced')
+        .map(async ({ nodeId }) =>
+          (await admin.quotas.usage(nodeId, options)).state.map((entry) => ({
+            ...entry,
+            broker: nodeId,
+            usedPercent: Math.round(100 * usedRatio(entry)),
+          })),
+        );
+      context.output.rows(
+        ['principal', 'kind', 'broker', 'bytes', 'pool', 'poolBytes', 'limitBytes', 'usedPercent'],
+        (await Promise.all(reports)).flat().sort((a, b) => usedRatio(b) - usedRatio(a)),
+      );
+      return exitCodes.ok;
+    }),
+};
+
+export const quotaCapacityCommand: Command = {
+  options: [
+    {
+      name: 'heap',
+      value: 'SIZE',
+      description: 'Sizes the limits on state for this heap, which every broker must have.',
+    },
+    ...clusterOptions,
+  ],
+  examples: ['highwater quota capacity', 'highwater quota capacity --heap 4GiB'],
+  run(context) {
+    const wanted = sizeOption(context, 'heap');
+    return withClient(context, async ({ admin }) => {
+      const options = { signal: context.signal };
+      if (wanted !== undefined) await admin.quotas.setCapacity(wanted, options);
+      const heapBytes = await admin.quotas.capacity(options);
+      context.output.result(
+        `The limits on state are sized for a heap of ${Math.round(heapBytes / 2 ** 20)} MiB.`,
+        { heapBytes },
+      );
+      return exitCodes.ok;
+    });
+  },
 };
 
 export const quotaDeleteCommand: Command = {

@@ -212,6 +212,11 @@ function Quotas() {
     { title: 'Principal', cell: ({ principal }) => principal },
     numberColumn('Write', (quota) => quota.produceBytesPerSecond, formatByteRate),
     numberColumn('Read', (quota) => quota.fetchBytesPerSecond, formatByteRate),
+    numberColumn(
+      'State',
+      (quota) => quota.statePercentage,
+      (percent) => `${percent}%`,
+    ),
     numberColumn('Connections', (quota) => quota.connections),
     { title: 'Actions', cell: (quota) => <SetQuota quota={quota} reload={reload} /> },
   ];
@@ -234,6 +239,7 @@ function Quotas() {
 const quotaFields = [
   ['produceBytesPerSecond', 'Bytes written per second'],
   ['fetchBytesPerSecond', 'Bytes read per second'],
+  ['statePercentage', 'Share of state in percent'],
   ['connections', 'Connections'],
 ] as const;
 

@@ -76,10 +76,13 @@ export function decideQuota(
     produceBytesPerSecond: merge('produceBytesPerSecond'),
     fetchBytesPerSecond: merge('fetchBytesPerSecond'),
     connections: merge('connections'),
+    statePercentage: merge('statePercentage'),
   };
   const isNew = before === undefined && hasLimits(quota);
   const error =
-    validatePrincipal(principal) ?? checkCount('quotas', image.quotas.size + Number(isNew));
+    validatePrincipal(principal) ??
+    checkStatePercentage(quota) ??
+    checkCount('quotas', image.quotas.size + Number(isNew));
   return (
     rejection(error) ?? decided(undefined, validateOnly ? [] : [record('quotaChanged', quota)])
   );
@@ -87,6 +90,12 @@ export function decideQuota(
 
 function byKey(acls: readonly UncheckedAcl[]): Map<string, UncheckedAcl> {
   return new Map(acls.map((acl) => [aclKey(acl), acl]));
+}
+
+function checkStatePercentage({ statePercentage = 0 }: QuotaLimits): string | undefined {
+  return statePercentage > 100
+    ? `invalid state quota ${statePercentage}%; expected 1 to 100`
+    : undefined;
 }
 
 function checkCount(noun: string, count: number): string | undefined {

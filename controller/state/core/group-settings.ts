@@ -1,18 +1,25 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
+import { anonymousName, settingsCharge } from '../../../proto/model/client-state.ts';
 import { groupSettings } from '../../../proto/model/group-settings.ts';
-import { limits } from '../../../proto/model/limits.ts';
 import { findSetting, formatSettingError, validateSetting } from '../../../proto/model/setting.ts';
-import { decided, type Outcome, rejected } from './decision.ts';
-import { diffSettings, editSettings, invalidEdit, type SettingEdits } from './settings.ts';
+import { decided, type Outcome } from './decision.ts';
+import {
+  checkSettingsQuota,
+  diffSettings,
+  editSettings,
+  invalidEdit,
+  type SettingEdits,
+} from './settings.ts';
 
 /** Changes the settings of a consumer group. As in Kafka, they exist before and after the group. */
 export function decideAlterGroup(
-  { groupConfigs }: MetadataImage,
-  request: SettingEdits & { readonly group: string },
+  image: MetadataImage,
+  request: SettingEdits & { readonly group: string; readonly owner?: string | undefined },
 ): Outcome<undefined> {
   const { group } = request;
-  const current = groupConfigs.get(group) ?? new Map<string, string>();
+  const before = image.groupConfigs.get(group);
+  const current = before?.config ?? new Map<string, string>();
   const config = editSettings(current, request, groupSettings);
   if ('code' in config) return config;
   for (const name of request.set.keys()) {
@@ -22,10 +29,9 @@ export function decideAlterGroup(
     if (error !== undefined) return invalidEdit(name, formatSettingError(error));
   }
   if (diffSettings(current, config) === undefined) return decided(undefined);
-  if (current.size === 0 && groupConfigs.size >= limits.maxConfiguredGroups)
-    return rejected(
-      'INVALID_REQUEST',
-      `cannot configure group "${group}": ${limits.maxConfiguredGroups} groups have settings, which is the limit; reset those of unused groups`,
-    );
-  return decided(undefined, [record('groupConfigChanged', { group, config })]);
+  const owner = before?.charge.owner ?? request.owner ?? anonymousName;
+  return (
+    checkSettingsQuota(image, before?.charge, settingsCharge(owner, group, config)) ??
+    decided(undefined, [record('groupConfigChanged', { group, config, owner })])
+  );
 }

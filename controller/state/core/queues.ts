@@ -11,7 +11,7 @@ import {
   deadLetterCreationSetting,
   deadLetterPrefixSetting,
 } from '../../../proto/model/broker-settings.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { anonymousName, settingsCharge } from '../../../proto/model/client-state.ts';
 import {
   defaultQueueSettings,
   type QueueSettings,
@@ -21,12 +21,23 @@ import {
 } from '../../../proto/model/queue-settings.ts';
 import { formatSettingError } from '../../../proto/model/setting.ts';
 import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
-import { diffSettings, editSettings, invalidEdit, type SettingEdits } from './settings.ts';
+import {
+  checkSettingsQuota,
+  diffSettings,
+  editSettings,
+  invalidEdit,
+  type SettingEdits,
+} from './settings.ts';
+
+interface QueueRequest extends Pick<QueueImage, 'name' | 'routeOwner'> {
+  /** The principal to charge, if the request creates the queue. */
+  readonly owner?: string | undefined;
+}
 
 /** Unlike an implicitly created share group, such a queue starts at the earliest record by default. */
 export function decideCreateQueue(
   image: MetadataImage,
-  { name, config, routeOwner }: Pick<QueueImage, 'name' | 'config' | 'routeOwner'>,
+  { name, config, routeOwner, owner }: QueueRequest & Pick<QueueImage, 'config'>,
   newQueueId: string,
 ): Outcome<undefined> {
   if (image.queues.has(name))
@@ -36,25 +47,19 @@ export function decideCreateQueue(
   const set = new Map([['share.auto.offset.reset', 'earliest'], ...config]);
   return decideAlterQueue(
     image,
-    { name, set, reset: [], createIfMissing: true, routeOwner },
+    { name, set, reset: [], createIfMissing: true, routeOwner, owner },
     newQueueId,
   );
 }
 
 export function decideAlterQueue(
   image: MetadataImage,
-  request: SettingEdits &
-    Pick<QueueImage, 'name' | 'routeOwner'> & { readonly createIfMissing?: boolean | undefined },
+  request: SettingEdits & QueueRequest & { readonly createIfMissing?: boolean | undefined },
   newQueueId: string,
 ): Outcome<undefined> {
   const { name } = request;
   const before = image.queues.get(name);
   if (before === undefined && request.createIfMissing !== true) return missingQueue(name);
-  if (before === undefined && image.queues.size >= limits.maxQueues)
-    return rejected(
-      'INVALID_REQUEST',
-      `cannot create queue "${name}": the cluster has reached the limit of ${limits.maxQueues} queues; delete unused ones`,
-    );
   for (const [setting, value] of request.set) {
     const error = validateQueueSetting(setting, value);
     if (error !== undefined) return invalidEdit(setting, formatSettingError(error));
@@ -73,8 +78,10 @@ export function decideAlterQueue(
       before?.topicIds.get(topic) ?? topicNamed(image, topic)?.topicId ?? '',
     ]),
   );
+  const owner = before?.charge.owner ?? request.owner ?? anonymousName;
   return (
     checkTopics(image, before?.settings ?? defaultQueueSettings, settings) ??
+    checkSettingsQuota(image, before?.charge, settingsCharge(owner, name, config)) ??
     decided(undefined, [
       record('queueChanged', {
         name,
@@ -82,6 +89,7 @@ export function decideAlterQueue(
         config,
         topicIds,
         routeOwner,
+        owner,
       }),
     ])
   );

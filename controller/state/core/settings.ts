@@ -1,4 +1,8 @@
 /** Edits to the settings of topics, queues and brokers. */
+
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { settingsPool } from '../../../proto/metadata/state-pool.ts';
+import type { StateCharge } from '../../../proto/model/client-state.ts';
 import {
   findSetting,
   formatSettingError,
@@ -73,4 +77,18 @@ export function formatSettings(config: Iterable<readonly [string, string]>): str
       ? `${name}=${value.slice(0, maxShownValueLength)}…`
       : `${name}=${value}`,
   ).join(' ');
+}
+
+/** Rejects settings of a queue or group that grow beyond their owner's state quota. */
+export function checkSettingsQuota(
+  image: MetadataImage,
+  before: StateCharge | undefined,
+  after: StateCharge,
+): Rejection | undefined {
+  const error = settingsPool(image).refusal(
+    after.owner,
+    after.bytes - (before?.bytes ?? 0),
+    before === undefined ? 'new' : 'more',
+  );
+  return error && rejected(error.code, error.message, error.details);
 }

@@ -33,6 +33,7 @@ import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
 import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { createStatePools } from '../../support/state-pools.ts';
 
 export type ApiOverrides = Partial<Omit<BrokerApiOptions, 'controller'>> & {
   readonly controller?: Partial<ControllerGateway>;
@@ -57,6 +58,7 @@ export function serveApi(
       new AuditLog(silentLogger, clock),
     ),
     traffic: new TrafficStats(),
+    statePools: createStatePools(() => metadata.image),
     metadata,
     partitions: hostedPartitions(
       nodeId(1),

@@ -2,6 +2,7 @@
 import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import { ClusterBackup } from '../../../broker/backup/cluster-backup.ts';
 import { Replay } from '../../../broker/backup/core/replay.ts';
 import { ClientRestoreTarget } from '../../../broker/cli/restore-target.ts';
@@ -9,7 +10,10 @@ import { startCluster } from '../../../broker/testing/cluster.ts';
 import { until } from '../../../broker/testing/cluster-view.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
 import { type Client, connect } from '../../../client/index.ts';
+import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
+import { queueService } from '../../../proto/generated/highwater/v1/queue.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { restoreGuard } from '../../../proto/model/restore.ts';
 import { setAttributes } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
@@ -107,8 +111,25 @@ beforeAll(async () => {
     hw.producer().send({ topic: 'local', value: 'lost' }),
   ]);
   await hw.groups.reset('billing', { topic: 'orders', to: { offset: 4n } });
-  await hw.groups.reset('billing', { topic: 'local', to: 'latest' });
-  await hw.admin.createQueue({ name: 'mail', topics: ['orders'] });
+  const position = { offset: offset(1), leaderEpoch: leaderEpoch(0) };
+  await hw.context.calls.call(groupService.commitOffsets, {
+    group: 'billing',
+    memberId: '',
+    generation: 0,
+    owner: 'shop',
+    offsets: [
+      { topicId: noTopicId, topic: 'local', partition: partitionNumber(0), position, metadata: '' },
+    ],
+  });
+  const { calls } = hw.context;
+  const config = new Map([['queue.topics', 'orders']]);
+  await calls.change(queueService.createQueue, {
+    requestId: '',
+    name: 'mail',
+    config,
+    validateOnly: false,
+    owner: 'shop',
+  });
   await hw.admin.users.set('shop', { password: 'a long password' });
   await hw.admin.quotas.set('User:shop', { connections: 5 });
   await hw.admin.acls.grant({ principal: 'User:shop', topic: 'orders', operations: ['read'] });
@@ -164,6 +185,10 @@ describe('cluster restore', () => {
     expect(await hw.admin.listQueues()).toMatchObject([{ name: 'mail' }]);
     expect(await hw.admin.users.list()).toMatchObject([{ name: 'shop' }]);
     expect(await hw.admin.quotas.list()).toMatchObject([{ connections: 5 }]);
+    const owned = (await run('quota usage')).output.match(
+      /(?<=User:shop +)(groups|queues|settings)/g,
+    );
+    expect(owned?.sort()).toEqual(['groups', 'queues', 'settings']);
     expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'orders' }]);
     expect((await run('topic describe local')).output).toContain('123456789');
     expect((await run('topic describe orders')).output).toMatch(

@@ -209,6 +209,7 @@ export const queueRecordsTarget: FuzzTarget = {
           sequence: 9,
           revision: 40,
           position,
+          owner: 'shop',
           partitionCount: 3,
         },
       },

@@ -11,7 +11,6 @@
  */
 
 import { copyUnpooled, totalLength } from '../../../../proto/model/buffer-retention.ts';
-import { limits } from '../../../../proto/model/limits.ts';
 import {
   consumerProtocolType,
   decodeAssignment,
@@ -243,43 +242,9 @@ export function decideClassicRemoval(group: GroupState, members: ReadonlySet<str
   return decided([head, ...removals]);
 }
 
-/** What a member counts towards the limit of its shard. */
-export function storedBytes(group: string, member: ClassicMember | undefined): number {
-  return member === undefined ? 0 : metadataBytes(group, member) + member.assignment.length;
-}
-
-/** The change in `storedBytes` that one decision's records will make. */
-export function addedBytes(
-  { group, classicMembers }: GroupState,
-  records: readonly GroupRecord[],
-): number {
-  let bytes = 0;
-  for (const record of records) {
-    if (record.kind === 'member-removed')
-      bytes -= storedBytes(group, classicMembers.get(record.memberId));
-    if (record.kind === 'member')
-      bytes -= storedBytes(group, classicMembers.get(record.member.memberId));
-    if (record.kind === 'classic-member')
-      bytes +=
-        storedBytes(group, record.member) -
-        storedBytes(group, classicMembers.get(record.member.memberId));
-  }
-  return bytes;
-}
-
-/** Rejects a decision that would grow a shard, which now stores `shardBytes`, beyond its limit. */
-export function limitShardBytes(
-  group: GroupState,
-  decision: Decided | Rejection,
-  shardBytes: number,
-): Decided | Rejection {
-  if (decision.kind === 'rejected') return decision;
-  const bytes = shardBytes + addedBytes(group, decision.records);
-  if (bytes <= Math.max(shardBytes, limits.maxShardClassicBytes)) return decision;
-  return rejected(
-    'GROUP_MAX_SIZE_REACHED',
-    `the classic groups of this __groups partition would have ${bytes} bytes of metadata and assignments; expected at most ${limits.maxShardClassicBytes}`,
-  );
+/** An upper bound on the size of a member's record. */
+export function storedBytes(group: string, member: ClassicMember): number {
+  return metadataBytes(group, member) + member.assignment.length;
 }
 
 /** How long the `joining` and `syncing` phases may each last. */

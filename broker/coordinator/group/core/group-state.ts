@@ -8,6 +8,7 @@
  * 3. The generation increases whenever a member's held or target partitions change.
  */
 
+import { anonymousName } from '../../../../proto/model/client-state.ts';
 import {
   type ProducerId,
   partitionNumber,
@@ -16,6 +17,7 @@ import {
 } from '../../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
+import { addedBytes, emptyGroupBytes } from './group-size.ts';
 
 export type AssignorName = 'uniform' | 'range';
 
@@ -25,6 +27,10 @@ export type PartitionKey = `${TopicId}/${number}`;
 /** One group. Only `replay` changes it. */
 export interface GroupState {
   readonly group: string;
+  /** The principal that is charged for the group. */
+  owner: string;
+  /** The estimated heap use of the whole group. */
+  bytes: number;
   /** Increases with each change of membership or assignment. 0 if the group only has offsets. */
   generation: number;
   /**
@@ -184,6 +190,7 @@ export type GroupRecord =
       readonly classic?: ClassicHead | undefined;
     }
   | { readonly kind: 'head-removed'; readonly group: string }
+  | { readonly kind: 'owner'; readonly group: string; readonly owner: string }
   | { readonly kind: 'member'; readonly group: string; readonly member: Member }
   | { readonly kind: 'classic-member'; readonly group: string; readonly member: ClassicMember }
   | { readonly kind: 'share-member'; readonly group: string; readonly member: ShareMember }
@@ -237,7 +244,11 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
     group = emptyGroup(record.group);
     groups.set(record.group, group);
   }
+  group.bytes += addedBytes(group, record);
   switch (record.kind) {
+    case 'owner':
+      group.owner = record.owner;
+      break;
     case 'head':
       group.generation = record.generation;
       group.changedAtMs = decidedAtMs;
@@ -289,19 +300,26 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       group.offsets.delete(record.partition);
   }
   // A tombstone may be replayed after its group was deleted, and must not recreate the group.
-  const isBlank =
+  if (isBlank(group) && group.owner === anonymousName) groups.delete(record.group);
+}
+
+/** Whether nothing is left of a group, except perhaps its owner. */
+export function isBlank(group: GroupState): boolean {
+  return (
     memberCount(group) === 0 &&
     group.waits.size === 0 &&
     group.offsets.size === 0 &&
     group.pendingOffsets.size === 0 &&
     group.classic === undefined &&
-    group.generation === 0;
-  if (isBlank) groups.delete(record.group);
+    group.generation === 0
+  );
 }
 
 export function emptyGroup(group: string): GroupState {
   return {
     group,
+    owner: anonymousName,
+    bytes: emptyGroupBytes(group),
     generation: 0,
     changedAtMs: 0,
     assignor: 'uniform',

@@ -319,7 +319,7 @@ function memberNameBytes({
   return Buffer.byteLength(names.join('')) + nameOverhead * names.length;
 }
 
-function countTargetPartitions(members: Iterable<Member>): number {
+export function countTargetPartitions(members: Iterable<Member>): number {
   let count = 0;
   for (const { target } of members) count += target.size;
   return count;

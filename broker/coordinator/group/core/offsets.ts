@@ -30,6 +30,8 @@ export interface Commit {
   readonly transaction?: ProducerIdentity | undefined;
   /** Increases with each commit of a member, so that a delayed retry can be detected. */
   readonly sequence?: number | undefined;
+  /** Set for offsets from a backup. Like a replay, they are charged but never refused. */
+  readonly isRestore?: boolean | undefined;
   readonly offsets: readonly CommitEntry[];
 }
 

@@ -28,6 +28,8 @@ export interface TopicCatalog {
   explainIgnored(subscription: Subscription): string | undefined;
   /** Returns an error message if the pattern is not acceptable. */
   validatePattern(pattern: string): string | undefined;
+  /** How many of the `wanted` partitions the group's quota has room for. By default, all. */
+  affordablePartitions?(wanted: number): number;
 }
 
 /** A mutable copy of a group that a decision edits, and then diffs into records. */
@@ -88,7 +90,7 @@ function computeTargets(draft: Draft, catalog: TopicCatalog): void {
     topics: catalog.resolve(member.subscription),
     target: member.target,
   }));
-  for (const [name, target] of assign(draft.assignor, capSubscriptions(candidates))) {
+  for (const [name, target] of assign(draft.assignor, capSubscriptions(candidates, catalog))) {
     const member = draft.members.get(name);
     if (member !== undefined && !isSameSet(member.target, target))
       draft.members.set(name, { ...member, target });
@@ -185,9 +187,15 @@ export function countSubscribedPartitions(
   return count;
 }
 
-/** Trims subscriptions to `maxGroupPartitions`, preferring partitions that are already assigned. */
-function capSubscriptions(candidates: readonly Candidate[]): readonly Candidate[] {
-  if (countSubscribedPartitions(candidates) <= maxGroupPartitions) return candidates;
+/** Trims subscriptions to the group's limits, preferring partitions that are already assigned. */
+function capSubscriptions(
+  candidates: readonly Candidate[],
+  catalog: TopicCatalog,
+): readonly Candidate[] {
+  const subscribed = countSubscribedPartitions(candidates);
+  const wanted = Math.min(subscribed, maxGroupPartitions);
+  let capacity = catalog.affordablePartitions?.(wanted) ?? wanted;
+  if (subscribed <= capacity) return candidates;
   const targeted = new Map<TopicId, number>();
   for (const { target } of candidates) {
     for (const key of target) {
@@ -195,7 +203,6 @@ function capSubscriptions(candidates: readonly Candidate[]): readonly Candidate[
       targeted.set(topicId, (targeted.get(topicId) ?? 0) + 1);
     }
   }
-  let capacity = maxGroupPartitions;
   const taken = new Map<TopicId, AssignableTopic>();
   const take = (topic: AssignableTopic, upTo: number): void => {
     const before = taken.get(topic.topicId)?.partitions ?? 0;

@@ -10,6 +10,7 @@
  * 3. A lease that has expired is never extended.
  */
 
+import { type StateCharge, totalTextBytes } from '../../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 
@@ -50,7 +51,7 @@ export interface LockState {
 export interface LockTable {
   /** A lock exists only while it has a holder or a waiter. */
   readonly locks: Map<string, LockState>;
-  claimCount: number;
+
   lastToken: bigint;
 }
 
@@ -70,7 +71,7 @@ export interface TokenSource {
 export const lockShardCount = 8;
 
 export function emptyLockTable(): LockTable {
-  return { locks: new Map(), claimCount: 0, lastToken: 0n };
+  return { locks: new Map(), lastToken: 0n };
 }
 
 export function replayLockRecord(table: LockTable, record: LockRecord, timestampMs: number): void {
@@ -79,7 +80,6 @@ export function replayLockRecord(table: LockTable, record: LockRecord, timestamp
   const { name, claimId } = record;
   const lock: LockState = table.locks.get(name) ?? { name, holder: undefined, waiters: new Map() };
   const lease = findClaim(table, record)?.lease ?? { expiresAtMs: Infinity, isConfirmed: false };
-  table.claimCount -= countClaims(lock);
   lock.waiters.delete(claimId);
   if (lock.holder?.claimId === claimId) lock.holder = undefined;
   if (record.kind === 'claim') {
@@ -87,9 +87,22 @@ export function replayLockRecord(table: LockTable, record: LockRecord, timestamp
     if (claim.token === 0n) lock.waiters.set(claimId, claim);
     else lock.holder = claim;
   }
-  table.claimCount += countClaims(lock);
   if (countClaims(lock) === 0) table.locks.delete(name);
   else table.locks.set(name, lock);
+}
+
+/** The heap of a claim, and of a lock that has no other. */
+export function claimCharge({
+  name,
+  claimId,
+  value,
+  principal,
+  clientId,
+}: ClaimRef & ClaimTerms): StateCharge {
+  return {
+    owner: principal,
+    bytes: 640 + totalTextBytes([name, name, claimId, value, principal, clientId]),
+  };
 }
 
 export function findClaim(
@@ -133,16 +146,11 @@ export function renewClaim(
 
 /** Adds a waiter at the end of the queue. Throws LOCK_LIMIT_EXCEEDED. */
 export function decideEnqueue(table: LockTable, request: ClaimRef & ClaimTerms): LockRecord {
-  const { maxLockWaiters, maxLockClaimsPerShard } = limits;
+  const { maxLockWaiters } = limits;
   if ((table.locks.get(request.name)?.waiters.size ?? 0) >= maxLockWaiters)
     throw new HighwaterError(
       'LOCK_LIMIT_EXCEEDED',
       `lock "${request.name}" already has ${maxLockWaiters} waiters, which is the limit`,
-    );
-  if (table.claimCount >= maxLockClaimsPerShard)
-    throw new HighwaterError(
-      'LOCK_LIMIT_EXCEEDED',
-      `the coordinator of lock "${request.name}" already has ${maxLockClaimsPerShard} holders and waiters, which is the limit`,
     );
   return claimRecord(request, 0n);
 }

@@ -11,6 +11,8 @@
  * 2. The outcome is final once `committing` or `aborting` is committed. Markers are sent only then.
  * 3. A transaction opens only after every participant has the marker of the previous one.
  */
+
+import { type StateCharge, textBytes } from '../../../../proto/model/client-state.ts';
 import type { ProducerId } from '../../../../proto/model/ids.ts';
 import type { ProducerEpoch } from '../../../../proto/model/offset.ts';
 
@@ -52,6 +54,8 @@ export interface TransactionState {
   readonly writer: ProducerIdentity;
   /** The producer instance that owns the ID. Empty for Kafka clients. */
   readonly instanceId: string;
+  /** The principal that last initialized the ID, and is charged for it. */
+  readonly owner: string;
   readonly timeoutMs: number;
   /** Counts transactions, to tell apart those that share an epoch. */
   readonly number: number;
@@ -75,8 +79,6 @@ export interface Transactions {
   readonly byId: Map<string, TransactionState>;
   /** Indexed by `writer`, because a partition's log has no transactional IDs. */
   readonly byWriter: Map<ProducerId, TransactionState>;
-  /** The total over all IDs, which dominates the memory use. */
-  participantCount: number;
 }
 
 export function replayTransaction(
@@ -85,8 +87,6 @@ export function replayTransaction(
 ): void {
   const { byId, byWriter } = transactions;
   const before = byId.get(transactionalId);
-  transactions.participantCount +=
-    (state?.participants.length ?? 0) - (before?.participants.length ?? 0);
   if (before !== undefined) byWriter.delete(before.writer.producerId);
   if (state === undefined) {
     byId.delete(transactionalId);
@@ -94,6 +94,16 @@ export function replayTransaction(
   }
   byId.set(transactionalId, state);
   byWriter.set(state.writer.producerId, state);
+}
+
+/** The heap of an ID. It does not depend on the phase, so ending a transaction adds nothing. */
+export function transactionCharge(
+  id: string,
+  { owner, instanceId, participants }: TransactionState,
+): StateCharge {
+  let bytes = 640 + textBytes(id) + textBytes(instanceId) + textBytes(owner);
+  for (const { key } of participants) bytes += 80 + textBytes(key);
+  return { owner, bytes };
 }
 
 /** Whether the outcome is decided, but markers are outstanding. */

@@ -25,8 +25,6 @@ import {
 export interface TransitionContext {
   readonly wallMs: number;
   readonly maxEpoch: number;
-  /** The participants of all unfinished transactions at this coordinator. */
-  readonly participantCount: number;
   /** An unused producer ID, supplied after a decision has asked for one. */
   readonly freshProducerId?: ProducerId | undefined;
 }
@@ -43,6 +41,7 @@ export interface InitRequest {
   /** Set by a running producer that recovers from a failure (KIP-360). */
   readonly current?: ProducerIdentity | undefined;
   readonly instanceId: string;
+  readonly owner: string;
 }
 
 export interface EnlistRequest extends ProducerIdentity {
@@ -76,7 +75,7 @@ export function decideInit(
   request: InitRequest,
   context: TransitionContext,
 ): Transition {
-  const { current, instanceId, timeoutMs } = request;
+  const { current, instanceId, owner, timeoutMs } = request;
   if (state !== undefined) {
     const isRetry =
       current === undefined
@@ -95,6 +94,7 @@ export function decideInit(
     producer,
     previous: current,
     instanceId,
+    owner,
     timeoutMs,
     updatedAtMs: context.wallMs,
   });
@@ -121,11 +121,6 @@ export function decideEnlist(
     return reject(
       'INVALID_REQUEST',
       `the transaction would span ${participants.length} partitions and groups; expected at most ${limits.maxTransactionParticipants}`,
-    );
-  if (context.participantCount + added.size > limits.maxShardParticipants)
-    return reject(
-      'OVERLOADED',
-      `the unfinished transactions at its coordinator already span ${context.participantCount} partitions and groups (limit ${limits.maxShardParticipants}); retry later`,
     );
   return accept({
     ...state,

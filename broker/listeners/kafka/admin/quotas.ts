@@ -12,11 +12,12 @@ import { clusterError } from '../errors.ts';
 import type { KafkaRouter } from '../router.ts';
 import { invalidRequest, runItems } from './items.ts';
 
-/** Kafka has no limit on the connections of a user, so the last key is Highwater's own. */
+/** Kafka has no limit on the connections or state of a user, so those keys are Highwater's own. */
 const limitsByKey = new Map<string, keyof QuotaLimits>([
   ['producer_byte_rate', 'produceBytesPerSecond'],
   ['consumer_byte_rate', 'fetchBytesPerSecond'],
   ['max_connections', 'connections'],
+  ['state_percentage', 'statePercentage'],
 ]);
 
 const matchTypes = { exact: 0, default: 1, any: 2 };

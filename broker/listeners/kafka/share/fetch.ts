@@ -99,6 +99,7 @@ class ShareExchange {
       sessions.open(
         this.#worker,
         this.#context.peer,
+        this.#api.admission.statePools.openSession(this.#context.principal),
         releaser(this.#api, this.#context, this.#worker),
       );
     }

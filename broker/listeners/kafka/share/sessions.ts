@@ -4,9 +4,9 @@
  * that opened it.
  */
 
+import type { StateAccount } from '../../../../proto/metadata/state-pool.ts';
+import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
-import { type BudgetAccount, MemoryBudget } from '../../../../proto/runtime/memory-budget.ts';
 import type { QueueWorker } from '../../../api/queue/delivery-api.ts';
 import { type PartitionKey, partitionKey } from '../../../coordinator/group/core/group-state.ts';
 import { type KafkaError, kafkaError } from '../errors.ts';
@@ -19,14 +19,12 @@ const maxEpoch = 2 ** 31 - 1;
 /** Estimates of heap use. */
 const sessionBytes = 2048;
 const partitionBytes = 256;
-/** The fraction of the budget that one connection may use. */
-const connectionShare = 1 / 8;
 
-type Owner = Pick<KafkaPeer, 'serial' | 'closed'>;
+type Owner = Pick<KafkaPeer, 'closed'>;
 
 interface Session {
   readonly partitions: Map<PartitionKey, TopicIdPartition>;
-  readonly account: BudgetAccount;
+  readonly account: StateAccount;
   /** The keys of all sessions of the same connection. */
   readonly siblings: Set<string>;
   readonly onLost: () => void;
@@ -43,23 +41,18 @@ export interface SessionStep {
 export class ShareSessions {
   readonly #sessions = new Map<string, Session>();
   readonly #keysByOwner = new WeakMap<Owner, Set<string>>();
-  readonly #budget: MemoryBudget;
-
-  constructor(maxBytes: number = limits.maxShareSessionBytes) {
-    this.#budget = new MemoryBudget(maxBytes);
-  }
 
   /**
    * Starts the worker's session, or replaces it. The worker then keeps the records that it holds.
    * `onLost` is called if the session ends without the worker closing it.
    */
-  open(worker: QueueWorker, owner: Owner, onLost: () => void): void {
+  open(worker: QueueWorker, owner: Owner, account: StateAccount, onLost: () => void): void {
     owner.closed.throwIfAborted();
     const key = keyOf(worker);
     this.#remove(key);
     this.#sessions.set(key, {
       partitions: new Map(),
-      account: this.#budget.open(String(owner.serial)),
+      account,
       siblings: this.#keysOf(owner).add(key),
       onLost,
       nextEpoch: sessionEpochs.open,
@@ -93,15 +86,13 @@ export class ShareSessions {
       partitions.set(partitionKey(topicId, partition), { topicId, partition });
     for (const { topicId, partition } of forgotten)
       partitions.delete(partitionKey(topicId, partition));
-    account.set(sessionBytes + partitionBytes * partitions.size);
-    const { used, limit } = this.#budget;
-    if (used <= limit && account.connectionUsed <= limit * connectionShare)
+    try {
+      account.reserve(sessionBytes + partitionBytes * partitions.size);
       return [...partitions.values()];
-    this.#remove(key)?.onLost();
-    return kafkaError(
-      'SHARE_SESSION_LIMIT_REACHED',
-      `share sessions may use ${limit} bytes on a broker, and ${limit * connectionShare} on a connection`,
-    );
+    } catch (caught) {
+      this.#remove(key)?.onLost();
+      return kafkaError('SHARE_SESSION_LIMIT_REACHED', HighwaterError.from(caught).message);
+    }
   }
 
   #keysOf(owner: Owner): Set<string> {

@@ -458,6 +458,8 @@ export interface QuotaEntry {
   readonly produceBytesPerSecond?: number | undefined;
   readonly fetchBytesPerSecond?: number | undefined;
   readonly connections?: number | undefined;
+  /** The share of each pool of state that the principal may fill, from 1 to 100. */
+  readonly statePercentage?: number | undefined;
 }
 
 export const QuotaEntry = {
@@ -466,6 +468,7 @@ export const QuotaEntry = {
     if (message.produceBytesPerSecond !== undefined) writeVarint64(writer.uint32(16), 'uint64', message.produceBytesPerSecond);
     if (message.fetchBytesPerSecond !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.fetchBytesPerSecond);
     if (message.connections !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.connections);
+    if (message.statePercentage !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.statePercentage);
     return writer;
   },
   encode(message: QuotaEntry): readonly Uint8Array[] {
@@ -476,6 +479,7 @@ export const QuotaEntry = {
     let produceBytesPerSecond_: number | undefined = undefined;
     let fetchBytesPerSecond_: number | undefined = undefined;
     let connections_: number | undefined = undefined;
+    let statePercentage_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -483,11 +487,12 @@ export const QuotaEntry = {
         case 16: produceBytesPerSecond_ = readVarint64(reader, 'uint64', 'produce_bytes_per_second'); break;
         case 24: fetchBytesPerSecond_ = readVarint64(reader, 'uint64', 'fetch_bytes_per_second'); break;
         case 32: connections_ = readVarint64(reader, 'uint64', 'connections'); break;
+        case 80: statePercentage_ = readVarint64(reader, 'uint64', 'state_percentage'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_ };
+    return { principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, statePercentage: statePercentage_ };
   },
   decode(bytes: Uint8Array): QuotaEntry {
     return decodeMessage('QuotaEntry', bytes, (reader) => QuotaEntry.read(reader, reader.len));
@@ -502,6 +507,7 @@ export interface AlterQuotaRequest {
   readonly fetchBytesPerSecond?: number | undefined;
   readonly connections?: number | undefined;
   readonly validateOnly: boolean;
+  readonly statePercentage?: number | undefined;
 }
 
 export const AlterQuotaRequest = {
@@ -512,6 +518,7 @@ export const AlterQuotaRequest = {
     if (message.fetchBytesPerSecond !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.fetchBytesPerSecond);
     if (message.connections !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.connections);
     if (message.validateOnly) writer.uint32(48).bool(message.validateOnly);
+    if (message.statePercentage !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.statePercentage);
     return writer;
   },
   encode(message: AlterQuotaRequest): readonly Uint8Array[] {
@@ -524,6 +531,7 @@ export const AlterQuotaRequest = {
     let fetchBytesPerSecond_: number | undefined = undefined;
     let connections_: number | undefined = undefined;
     let validateOnly_: boolean = false;
+    let statePercentage_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -533,11 +541,12 @@ export const AlterQuotaRequest = {
         case 32: fetchBytesPerSecond_ = readVarint64(reader, 'uint64', 'fetch_bytes_per_second'); break;
         case 40: connections_ = readVarint64(reader, 'uint64', 'connections'); break;
         case 48: validateOnly_ = reader.bool(); break;
+        case 80: statePercentage_ = readVarint64(reader, 'uint64', 'state_percentage'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, validateOnly: validateOnly_ };
+    return { requestId: requestId_, principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, validateOnly: validateOnly_, statePercentage: statePercentage_ };
   },
   decode(bytes: Uint8Array): AlterQuotaRequest {
     return decodeMessage('AlterQuotaRequest', bytes, (reader) => AlterQuotaRequest.read(reader, reader.len));
@@ -570,6 +579,119 @@ export const AlterQuotaResponse = {
   },
   decode(bytes: Uint8Array): AlterQuotaResponse {
     return decodeMessage('AlterQuotaResponse', bytes, (reader) => AlterQuotaResponse.read(reader, reader.len));
+  },
+};
+
+export interface DescribeQuotaUsageRequest {
+}
+
+export const DescribeQuotaUsageRequest = {
+  write(message: DescribeQuotaUsageRequest, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: DescribeQuotaUsageRequest): readonly Uint8Array[] {
+    return [DescribeQuotaUsageRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeQuotaUsageRequest {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): DescribeQuotaUsageRequest {
+    return decodeMessage('DescribeQuotaUsageRequest', bytes, (reader) => DescribeQuotaUsageRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeQuotaUsageResponse {
+  /** The state on the responding broker, beginning with the entry that is closest to its limit. */
+  readonly state: readonly StateUsageEntry[];
+  /** The cluster's `state.heap.bytes`. */
+  readonly stateHeapBytes: number;
+}
+
+export const DescribeQuotaUsageResponse = {
+  write(message: DescribeQuotaUsageResponse, writer: Writer): Writer {
+    for (const item of message.state) StateUsageEntry.write(item, writer.uint32(10).fork()).ldelim();
+    if (message.stateHeapBytes !== 0) writeVarint64(writer.uint32(16), 'uint64', message.stateHeapBytes);
+    return writer;
+  },
+  encode(message: DescribeQuotaUsageResponse): readonly Uint8Array[] {
+    return [DescribeQuotaUsageResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeQuotaUsageResponse {
+    const state_: StateUsageEntry[] = [];
+    let stateHeapBytes_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(state_.length, 'state'); state_.push(StateUsageEntry.read(reader, beginNested(reader))); break;
+        case 16: stateHeapBytes_ = readVarint64(reader, 'uint64', 'state_heap_bytes'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { state: state_, stateHeapBytes: stateHeapBytes_ };
+  },
+  decode(bytes: Uint8Array): DescribeQuotaUsageResponse {
+    return decodeMessage('DescribeQuotaUsageResponse', bytes, (reader) => DescribeQuotaUsageResponse.read(reader, reader.len));
+  },
+};
+
+/** One principal's state of one kind. */
+export interface StateUsageEntry {
+  readonly principal: string;
+  /** `groups`, `transactions`, `locks`, `queues`, `queue-records`, `settings` or `sessions`. */
+  readonly kind: string;
+  /** The total in all of the broker's pools of this kind. */
+  readonly bytes: number;
+  /** The pool in which the principal is closest to its limit, with its usage and limit there. */
+  readonly pool: string;
+  readonly poolBytes: number;
+  readonly limitBytes: number;
+}
+
+export const StateUsageEntry = {
+  write(message: StateUsageEntry, writer: Writer): Writer {
+    if (message.principal.length > 0) writer.uint32(10).string(message.principal);
+    if (message.kind.length > 0) writer.uint32(18).string(message.kind);
+    if (message.bytes !== 0) writeVarint64(writer.uint32(24), 'uint64', message.bytes);
+    if (message.pool.length > 0) writer.uint32(34).string(message.pool);
+    if (message.poolBytes !== 0) writeVarint64(writer.uint32(40), 'uint64', message.poolBytes);
+    if (message.limitBytes !== 0) writeVarint64(writer.uint32(48), 'uint64', message.limitBytes);
+    return writer;
+  },
+  encode(message: StateUsageEntry): readonly Uint8Array[] {
+    return [StateUsageEntry.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): StateUsageEntry {
+    let principal_: string = '';
+    let kind_: string = '';
+    let bytes_: number = 0;
+    let pool_: string = '';
+    let poolBytes_: number = 0;
+    let limitBytes_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: principal_ = countValue(readName(reader, 'principal')); break;
+        case 18: kind_ = countValue(readName(reader, 'kind')); break;
+        case 24: bytes_ = readVarint64(reader, 'uint64', 'bytes'); break;
+        case 34: pool_ = countValue(readName(reader, 'pool')); break;
+        case 40: poolBytes_ = readVarint64(reader, 'uint64', 'pool_bytes'); break;
+        case 48: limitBytes_ = readVarint64(reader, 'uint64', 'limit_bytes'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { principal: principal_, kind: kind_, bytes: bytes_, pool: pool_, poolBytes: poolBytes_, limitBytes: limitBytes_ };
+  },
+  decode(bytes: Uint8Array): StateUsageEntry {
+    return decodeMessage('StateUsageEntry', bytes, (reader) => StateUsageEntry.read(reader, reader.len));
   },
 };
 

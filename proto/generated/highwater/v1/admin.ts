@@ -3,7 +3,7 @@ import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, ch
 import { type NodeId, type PartitionNumber, type TopicId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../model/offset.ts';
 import type { StreamMethod, UnaryMethod } from '../../../runtime/rpc.ts';
-import { AlterAclsRequest, AlterAclsResponse, AlterQuotaRequest, AlterQuotaResponse, AlterUserRequest, AlterUserResponse, ListAclsRequest, ListAclsResponse, ListQuotasRequest, ListQuotasResponse, ListUsersRequest, ListUsersResponse } from '../../highwater/v1/access.ts';
+import { AlterAclsRequest, AlterAclsResponse, AlterQuotaRequest, AlterQuotaResponse, AlterUserRequest, AlterUserResponse, DescribeQuotaUsageRequest, DescribeQuotaUsageResponse, ListAclsRequest, ListAclsResponse, ListQuotasRequest, ListQuotasResponse, ListUsersRequest, ListUsersResponse } from '../../highwater/v1/access.ts';
 
 
 export type RepairState = 'unspecified' | 'waiting' | 'rebuilding' | 'blocked';
@@ -2116,6 +2116,9 @@ export interface AlterGroupRequest {
   readonly reset: readonly string[];
   readonly resetOthers?: boolean | undefined;
   readonly validateOnly?: boolean | undefined;
+  /** The name of the principal to charge, by default the caller. A restore names the original owner,
+   * which needs permission to alter the configs of the cluster. */
+  readonly owner?: string | undefined;
 }
 
 export const AlterGroupRequest = {
@@ -2126,6 +2129,7 @@ export const AlterGroupRequest = {
     for (const item of message.reset) writer.uint32(34).string(item);
     if (message.resetOthers !== undefined) writer.uint32(40).bool(message.resetOthers);
     if (message.validateOnly !== undefined) writer.uint32(48).bool(message.validateOnly);
+    if (message.owner !== undefined) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: AlterGroupRequest): readonly Uint8Array[] {
@@ -2138,6 +2142,7 @@ export const AlterGroupRequest = {
     const reset_: string[] = [];
     let resetOthers_: boolean | undefined = undefined;
     let validateOnly_: boolean | undefined = undefined;
+    let owner_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -2156,11 +2161,12 @@ export const AlterGroupRequest = {
         case 34: checkListLimit(reset_.length, 'reset'); reset_.push(countValue(readName(reader, 'reset'))); break;
         case 40: resetOthers_ = reader.bool(); break;
         case 48: validateOnly_ = reader.bool(); break;
+        case 122: owner_ = countValue(readName(reader, 'owner')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, group: group_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_ };
+    return { requestId: requestId_, group: group_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, owner: owner_ };
   },
   decode(bytes: Uint8Array): AlterGroupRequest {
     return decodeMessage('AlterGroupRequest', bytes, (reader) => AlterGroupRequest.read(reader, reader.len));
@@ -3068,4 +3074,6 @@ export const adminService = {
   listUsers: { kind: 'unary', path: '/highwater.v1.AdminService/ListUsers', request: ListUsersRequest, response: ListUsersResponse } satisfies UnaryMethod<ListUsersRequest, ListUsersResponse>,
   alterQuota: { kind: 'unary', path: '/highwater.v1.AdminService/AlterQuota', request: AlterQuotaRequest, response: AlterQuotaResponse } satisfies UnaryMethod<AlterQuotaRequest, AlterQuotaResponse>,
   listQuotas: { kind: 'unary', path: '/highwater.v1.AdminService/ListQuotas', request: ListQuotasRequest, response: ListQuotasResponse } satisfies UnaryMethod<ListQuotasRequest, ListQuotasResponse>,
+  /** Reports what each principal uses on the responding broker. */
+  describeQuotaUsage: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeQuotaUsage', request: DescribeQuotaUsageRequest, response: DescribeQuotaUsageResponse } satisfies UnaryMethod<DescribeQuotaUsageRequest, DescribeQuotaUsageResponse>,
 };

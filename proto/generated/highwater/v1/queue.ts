@@ -26,6 +26,9 @@ export interface CreateQueueRequest {
   readonly validateOnly: boolean;
   /** See AlterQueueRequest. */
   readonly routeOwner?: RouteOwner | undefined;
+  /** The name of the principal to charge, by default the caller. A restore names the original owner,
+   * which needs permission to alter the configs of the cluster. */
+  readonly owner?: string | undefined;
 }
 
 export const CreateQueueRequest = {
@@ -35,6 +38,7 @@ export const CreateQueueRequest = {
     for (const [key, value] of message.config) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.validateOnly) writer.uint32(32).bool(message.validateOnly);
     if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
+    if (message.owner !== undefined) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: CreateQueueRequest): readonly Uint8Array[] {
@@ -46,6 +50,7 @@ export const CreateQueueRequest = {
     const config_: Map<string, string> = new Map();
     let validateOnly_: boolean = false;
     let routeOwner_: RouteOwner | undefined = undefined;
+    let owner_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -63,11 +68,12 @@ export const CreateQueueRequest = {
         }
         case 32: validateOnly_ = reader.bool(); break;
         case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
+        case 122: owner_ = countValue(readName(reader, 'owner')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, config: config_, validateOnly: validateOnly_, routeOwner: routeOwner_ };
+    return { requestId: requestId_, name: name_, config: config_, validateOnly: validateOnly_, routeOwner: routeOwner_, owner: owner_ };
   },
   decode(bytes: Uint8Array): CreateQueueRequest {
     return decodeMessage('CreateQueueRequest', bytes, (reader) => CreateQueueRequest.read(reader, reader.len));
@@ -89,6 +95,9 @@ export interface AlterQueueRequest {
   /** The owner of the dead-letter route that this request sets, by default the caller. A restore
    * names the original owner, which needs permission to alter the cluster. */
   readonly routeOwner?: RouteOwner | undefined;
+  /** The name of the principal to charge, by default the caller. A restore names the original owner,
+   * which needs permission to alter the configs of the cluster. */
+  readonly owner?: string | undefined;
 }
 
 export const AlterQueueRequest = {
@@ -101,6 +110,7 @@ export const AlterQueueRequest = {
     if (message.validateOnly !== undefined) writer.uint32(48).bool(message.validateOnly);
     if (message.createIfMissing !== undefined) writer.uint32(56).bool(message.createIfMissing);
     if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
+    if (message.owner !== undefined) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: AlterQueueRequest): readonly Uint8Array[] {
@@ -115,6 +125,7 @@ export const AlterQueueRequest = {
     let validateOnly_: boolean | undefined = undefined;
     let createIfMissing_: boolean | undefined = undefined;
     let routeOwner_: RouteOwner | undefined = undefined;
+    let owner_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -135,11 +146,12 @@ export const AlterQueueRequest = {
         case 48: validateOnly_ = reader.bool(); break;
         case 56: createIfMissing_ = reader.bool(); break;
         case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
+        case 122: owner_ = countValue(readName(reader, 'owner')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, createIfMissing: createIfMissing_, routeOwner: routeOwner_ };
+    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, createIfMissing: createIfMissing_, routeOwner: routeOwner_, owner: owner_ };
   },
   decode(bytes: Uint8Array): AlterQueueRequest {
     return decodeMessage('AlterQueueRequest', bytes, (reader) => AlterQueueRequest.read(reader, reader.len));

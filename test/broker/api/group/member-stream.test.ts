@@ -44,6 +44,7 @@ function joined(image: MetadataImage = emptyImage) {
   const session = new MemberStream(stream, {
     coordinator,
     metadata: { image, isStale: false },
+    principal: 'anonymous',
     authorize: () => undefined,
   });
   session.onRequest({ kind: 'join', group: 'g', join: joinRequest('m', []) });

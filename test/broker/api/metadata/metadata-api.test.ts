@@ -93,18 +93,6 @@ describe('WatchMetadata', () => {
     ]);
   });
 
-  it('rejects a stream while the topic filters on its connection are too large in total', {
-    tags: 'slow',
-  }, async () => {
-    const topics = ['x'.repeat(12e6)];
-    const all = [];
-    for (let at = 0; at < 6; at++) all.push(await subscribe({ topics }));
-    expect(all.map(({ updates }) => updates.length)).toEqual([1, 1, 1, 1, 1, 0]);
-    all[0]?.stream.cancel();
-    await rpc.time.advance(10);
-    expect((await subscribe({ topics })).updates).toHaveLength(1);
-  });
-
   it('throttles or cancels streams while their connection has too many unread updates', {
     tags: 'slow',
   }, async () => {

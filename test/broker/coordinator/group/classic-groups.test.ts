@@ -55,18 +55,19 @@ describe('classic groups', () => {
     const large = {
       rebalanceTimeoutMs: 60_000,
       sessionTimeoutMs: 60_000,
-      protocols: [{ name: 'range', metadata: Buffer.alloc(4_000_000) }],
+      protocols: [{ name: 'range', metadata: Buffer.alloc(3_700_000) }],
     };
-    const full = 'GROUP_MAX_SIZE_REACHED';
+    const full = 'STATE_QUOTA_EXCEEDED';
     const first = await openShard();
-    for (let at = 0; at < 8; at++) await first.afterDelay(first.join('x', large, `g${at}`));
+    for (let at = 0; at < 10; at++) await first.afterDelay(first.join('x', large, `g${at}`));
     expect(await first.settle(first.join('x', large))).toBe(full);
     const { shard, join, settle, afterDelay } = await openShard(first.log.batches);
-    const assignments = new Map([['x', Buffer.alloc(2_000_000)]]);
+    const assignments = new Map([['x', Buffer.alloc(3_000_000)]]);
+    await settle(shard.classic.sync('g1', { memberId: 'x', generation: 1, assignments }));
     expect(
       await settle(orCode(shard.classic.sync('g0', { memberId: 'x', generation: 1, assignments }))),
     ).toBe(full);
-    await settle(shard.removeMembers('g0', [{ memberId: 'x', instanceId: '' }]));
+    await settle(shard.removeMembers('g1', [{ memberId: 'x', instanceId: '' }]));
     expect(await afterDelay(join('x', large))).toMatchObject({ generation: 1 });
   });
 

@@ -89,9 +89,15 @@ describe('a live group that changes protocol', () => {
     const deny = (topics: readonly string[]) => {
       if (topics.includes('a')) throw new HighwaterError('PERMISSION_DENIED', 'denied');
     };
-    await expect(shard.classic.join('g', classicJoin('z'), deny)).rejects.toThrow('denied');
     await expect(
-      shard.classic.sync('g', { ...sender, assignments: new Map() }, deny),
+      shard.classic.join('g', classicJoin('z'), { principal: 'shop', authorizeTopics: deny }),
+    ).rejects.toThrow('denied');
+    await expect(
+      shard.classic.sync(
+        'g',
+        { ...sender, assignments: new Map() },
+        { principal: 'shop', authorizeTopics: deny },
+      ),
     ).rejects.toThrow('denied');
   });
 

@@ -10,6 +10,7 @@ import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { after, clusterOf, state, theTopic } from '../../../proto/metadata/metadata-builders.ts';
 import { failWith, onOperation } from '../../../support/runtime/disk-faults.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
+import { createStatePools } from '../../../support/state-pools.ts';
 import { metadata, nodes } from '../../replication/core/builders.ts';
 import { startReplica } from '../../replication/support/replica-fixture.ts';
 import { scriptedLeader } from '../../replication/support/scripted-leader.ts';
@@ -34,6 +35,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
   const watching = new Set<() => void>();
   const calls = { created: 0 };
   const coordinator = createGroupCoordinator({
+    statePools: createStatePools(),
     nodeId: nodeId(1),
     clock: time.clockFor('node'),
     logger: silentLogger,
@@ -97,6 +99,7 @@ describe('group coordinator', () => {
     const table = { find: () => driver, settled: () => Promise.resolve() };
     let onImage = (): void => {};
     const coordinator = createGroupCoordinator({
+      statePools: createStatePools(),
       ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
       expiryTime: () => world.clock.wall(),
       image: () => image,

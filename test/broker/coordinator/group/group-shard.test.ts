@@ -382,41 +382,4 @@ describe('group coordinator limits', () => {
   });
 
   /** A shard at its group limit, with one offset per group. */
-  async function fullOfGroups() {
-    const full = await loadShard();
-    const settled = async <Result>(pending: Promise<Result>): Promise<Result> => {
-      await full.time.advance(1);
-      full.log.acknowledge();
-      return pending;
-    };
-    const names = Array.from({ length: limits.maxShardGroups }, (_, at) => `g${at}`);
-    await settled(
-      Promise.all(names.map((name) => full.shard.commit(name, commitRequest('', -1, 1)))),
-    );
-    return { ...full, settled };
-  }
-
-  it('rejects joins and commits for a new group at the group limit, until one is deleted', async () => {
-    const { shard, settled } = await fullOfGroups();
-    const join = (): void => shard.join('more', joinRequest('m1', ['a']), new FakeConnection());
-    expect(join).toThrow(`expected at most ${limits.maxShardGroups}`);
-    await expect(shard.commit('more', commitRequest('', -1, 1))).rejects.toMatchObject({
-      code: 'INVALID_REQUEST',
-    });
-    await settled(shard.delete('g0'));
-    expect(join).not.toThrow();
-  });
-
-  it('loads and serves a log that already exceeds the group limit', async () => {
-    const [{ log }, other] = [await fullOfGroups(), await loadShard()];
-    other.shard.join('more', joinRequest('m1', ['a']), new FakeConnection());
-    await other.time.advance(1);
-    const { time, log: read, shard } = await loadShard([...log.batches, ...other.log.batches]);
-    expect([...shard.peekAll()]).toHaveLength(limits.maxShardGroups + 1);
-    shard.join('more', joinRequest('m2', ['a']), new FakeConnection());
-    const committed = shard.commit('g0', commitRequest('', -1, 2));
-    await time.advance(1);
-    read.acknowledge();
-    expect(await committed).toEqual([undefined]);
-  });
 });

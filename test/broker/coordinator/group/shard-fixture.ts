@@ -10,6 +10,7 @@ import { nextBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
+import { createStatePools } from '../../../support/state-pools.ts';
 import { imageWithTopics, topicIdFor } from './group-builders.ts';
 
 type Done = (failure: ErrorCode | undefined) => void;
@@ -82,6 +83,7 @@ export async function loadShard(
   const log = new FakeLog(batches);
   const failures: ErrorCode[] = [];
   const shard = new GroupShard({
+    pool: createStatePools(imageNow).open('groups', '__groups/0', 8),
     log,
     clock,
     image: imageNow,

@@ -12,6 +12,7 @@ import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
+import { createStatePools } from '../../../support/state-pools.ts';
 import { metadata } from '../../replication/core/builders.ts';
 import { startManagedLeader } from '../../replication/support/manager-fixture.ts';
 import { startReplica } from '../../replication/support/replica-fixture.ts';
@@ -38,6 +39,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
     while (driver.state.role.kind !== 'leader')
       await world.run(new Promise<void>((moved) => void driver.onceChanged(moved)));
     const shard = new GroupShard({
+      pool: createStatePools().open('groups', '__groups/0'),
       log: new PartitionCoordinatorLog(driver, leaderEpoch(epoch), clock),
       clock,
       image: () => image,
@@ -202,6 +204,7 @@ describe('coordinator lease', () => {
     ])('does not rely on the broker lease to respond to %s', async (_, send) => {
       const { world, manager, driver, leaderEpoch, ...disruptions } = await startManagedLeader();
       const shard = new GroupShard({
+        pool: createStatePools().open('groups', '__groups/0'),
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),
         clock: world.clock,
         image: () => clusterOf(1, 2, 3),

@@ -21,7 +21,14 @@ function setUp() {
       {
         kind: 'head',
         share,
-        head: decideOpen(store, { share, session, leaderEpoch, revision: 1, partitionCount: 1 }),
+        head: decideOpen(store, {
+          owner: 'shop',
+          share,
+          session,
+          leaderEpoch,
+          revision: 1,
+          partitionCount: 1,
+        }),
       },
     ]);
   const write = (session: string, sequence: number) =>

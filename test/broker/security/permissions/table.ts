@@ -385,6 +385,7 @@ const grpcRows = [
   grpc(adminService.listUsers, {}, 'describe cluster'),
   grpc(adminService.alterQuota, { principal: 'User:absent' }, 'alter-configs cluster'),
   grpc(adminService.listQuotas, {}, 'describe-configs cluster'),
+  grpc(adminService.describeQuotaUsage, {}, 'describe-configs cluster'),
 ];
 
 const topics = [

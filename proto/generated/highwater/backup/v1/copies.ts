@@ -175,6 +175,8 @@ export interface OffsetCopy {
   readonly partition: PartitionNumber;
   readonly offset: Offset;
   readonly metadata: string;
+  /** The name of the principal that is charged for the group. */
+  readonly owner: string;
 }
 
 export const OffsetCopy = {
@@ -184,6 +186,7 @@ export const OffsetCopy = {
     if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
     if (message.offset !== 0) writeVarint64(writer.uint32(32), 'uint64', message.offset);
     if (message.metadata.length > 0) writer.uint32(42).string(message.metadata);
+    if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: OffsetCopy): readonly Uint8Array[] {
@@ -195,6 +198,7 @@ export const OffsetCopy = {
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let offset_: Offset = 0 as Offset;
     let metadata_: string = '';
+    let owner_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -203,11 +207,12 @@ export const OffsetCopy = {
         case 24: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
         case 32: offset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'offset'), 'offset'); break;
         case 42: metadata_ = countValue(reader.string()); break;
+        case 122: owner_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, topicId: topicId_, partition: partition_, offset: offset_, metadata: metadata_ };
+    return { group: group_, topicId: topicId_, partition: partition_, offset: offset_, metadata: metadata_, owner: owner_ };
   },
   decode(bytes: Uint8Array): OffsetCopy {
     return decodeMessage('OffsetCopy', bytes, (reader) => OffsetCopy.read(reader, reader.len));

@@ -5,10 +5,10 @@ import { type ProducerEpoch, producerEpoch as makeProducerEpoch } from '../../..
 import { Position } from '../../../highwater/v1/common.ts';
 
 
-export type GroupRecordKind = 'unspecified' | 'head' | 'member' | 'wait' | 'offset' | 'pending-offset';
+export type GroupRecordKind = 'unspecified' | 'head' | 'member' | 'wait' | 'offset' | 'pending-offset' | 'owner';
 
-const groupRecordKindTexts: readonly (GroupRecordKind | undefined)[] = ['unspecified', 'head', 'member', 'wait', 'offset', 'pending-offset'];
-const groupRecordKindNumbers: Readonly<Record<GroupRecordKind, number>> = { 'unspecified': 0, 'head': 1, 'member': 2, 'wait': 3, 'offset': 4, 'pending-offset': 5 };
+const groupRecordKindTexts: readonly (GroupRecordKind | undefined)[] = ['unspecified', 'head', 'member', 'wait', 'offset', 'pending-offset', 'owner'];
+const groupRecordKindNumbers: Readonly<Record<GroupRecordKind, number>> = { 'unspecified': 0, 'head': 1, 'member': 2, 'wait': 3, 'offset': 4, 'pending-offset': 5, 'owner': 6 };
 export const GroupRecordKind = {
   toWire: (text: GroupRecordKind): number => groupRecordKindNumbers[text],
   /** An unknown value from a newer version reads as unspecified. */
@@ -70,7 +70,7 @@ export const GroupRecordKey = {
 export interface GroupRecord {
   /** Format version. A coordinator does not load a log with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'wait'; readonly value: MemberWait } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | { readonly kind: 'shareMember'; readonly value: ShareMemberState } | undefined;
+  readonly body: { readonly kind: 'head'; readonly value: GroupHead } | { readonly kind: 'member'; readonly value: MemberState } | { readonly kind: 'offset'; readonly value: CommittedOffset } | { readonly kind: 'pendingOffset'; readonly value: PendingOffset } | { readonly kind: 'wait'; readonly value: MemberWait } | { readonly kind: 'owner'; readonly value: GroupOwner } | { readonly kind: 'classicMember'; readonly value: ClassicMemberState } | { readonly kind: 'shareMember'; readonly value: ShareMemberState } | undefined;
 }
 
 export const GroupRecord = {
@@ -81,6 +81,7 @@ export const GroupRecord = {
     if (message.body?.kind === 'offset') CommittedOffset.write(message.body.value, writer.uint32(34).fork()).ldelim();
     if (message.body?.kind === 'pendingOffset') PendingOffset.write(message.body.value, writer.uint32(42).fork()).ldelim();
     if (message.body?.kind === 'wait') MemberWait.write(message.body.value, writer.uint32(50).fork()).ldelim();
+    if (message.body?.kind === 'owner') GroupOwner.write(message.body.value, writer.uint32(58).fork()).ldelim();
     if (message.body?.kind === 'classicMember') ClassicMemberState.write(message.body.value, writer.uint32(82).fork()).ldelim();
     if (message.body?.kind === 'shareMember') ShareMemberState.write(message.body.value, writer.uint32(162).fork()).ldelim();
     return writer;
@@ -100,6 +101,7 @@ export const GroupRecord = {
         case 34: body_ = { kind: 'offset', value: CommittedOffset.read(reader, beginNested(reader)) }; break;
         case 42: body_ = { kind: 'pendingOffset', value: PendingOffset.read(reader, beginNested(reader)) }; break;
         case 50: body_ = { kind: 'wait', value: MemberWait.read(reader, beginNested(reader)) }; break;
+        case 58: body_ = { kind: 'owner', value: GroupOwner.read(reader, beginNested(reader)) }; break;
         case 82: body_ = { kind: 'classicMember', value: ClassicMemberState.read(reader, beginNested(reader)) }; break;
         case 162: body_ = { kind: 'shareMember', value: ShareMemberState.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
@@ -110,6 +112,37 @@ export const GroupRecord = {
   },
   decode(bytes: Uint8Array): GroupRecord {
     return decodeMessage('GroupRecord', bytes, (reader) => GroupRecord.read(reader, reader.len));
+  },
+};
+
+/** A group without this record is charged to the anonymous principal. */
+export interface GroupOwner {
+  /** The name of the principal that is charged for the group. */
+  readonly owner: string;
+}
+
+export const GroupOwner = {
+  write(message: GroupOwner, writer: Writer): Writer {
+    if (message.owner.length > 0) writer.uint32(10).string(message.owner);
+    return writer;
+  },
+  encode(message: GroupOwner): readonly Uint8Array[] {
+    return [GroupOwner.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): GroupOwner {
+    let owner_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: owner_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { owner: owner_ };
+  },
+  decode(bytes: Uint8Array): GroupOwner {
+    return decodeMessage('GroupOwner', bytes, (reader) => GroupOwner.read(reader, reader.len));
   },
 };
 

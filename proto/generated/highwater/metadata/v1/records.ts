@@ -1198,6 +1198,8 @@ export interface QueueChanged {
   readonly config: ReadonlyMap<string, string>;
   /** Absent without a dead-letter topic. */
   readonly routeOwner?: RouteOwner | undefined;
+  /** The name of the principal that is charged for it. */
+  readonly owner: string;
   /** The ID that each topic in queue.topics had when it was added there. */
   readonly topicIds: ReadonlyMap<string, string>;
 }
@@ -1208,6 +1210,7 @@ export const QueueChanged = {
     if (message.queueId.length > 0) writer.uint32(18).string(message.queueId);
     for (const [key, value] of message.config) { writer.uint32(26).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
+    if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     for (const [key, value] of message.topicIds) { writer.uint32(162).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     return writer;
   },
@@ -1219,6 +1222,7 @@ export const QueueChanged = {
     let queueId_: string = '';
     const config_: Map<string, string> = new Map();
     let routeOwner_: RouteOwner | undefined = undefined;
+    let owner_: string = '';
     const topicIds_: Map<string, string> = new Map();
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -1236,6 +1240,7 @@ export const QueueChanged = {
           checkEnd(reader, stop); config_.set(key, value ?? ''); break;
         }
         case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
+        case 122: owner_ = countValue(reader.string()); break;
         case 162: {
           checkListLimit(topicIds_.size, 'topic_ids'); const stop = beginNested(reader); let key: string = ''; let value: string | undefined;
           while (reader.pos < stop) {
@@ -1250,7 +1255,7 @@ export const QueueChanged = {
       }
     }
     checkEnd(reader, end);
-    return { name: name_, queueId: queueId_, config: config_, routeOwner: routeOwner_, topicIds: topicIds_ };
+    return { name: name_, queueId: queueId_, config: config_, routeOwner: routeOwner_, owner: owner_, topicIds: topicIds_ };
   },
   decode(bytes: Uint8Array): QueueChanged {
     return decodeMessage('QueueChanged', bytes, (reader) => QueueChanged.read(reader, reader.len));
@@ -1324,12 +1329,15 @@ export const UserChanged = {
 export interface GroupConfigChanged {
   readonly group: string;
   readonly config: ReadonlyMap<string, string>;
+  /** The name of the principal that is charged for it. */
+  readonly owner: string;
 }
 
 export const GroupConfigChanged = {
   write(message: GroupConfigChanged, writer: Writer): Writer {
     if (message.group.length > 0) writer.uint32(10).string(message.group);
     for (const [key, value] of message.config) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: GroupConfigChanged): readonly Uint8Array[] {
@@ -1338,6 +1346,7 @@ export const GroupConfigChanged = {
   read(reader: Reader, end: number): GroupConfigChanged {
     let group_: string = '';
     const config_: Map<string, string> = new Map();
+    let owner_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1352,11 +1361,12 @@ export const GroupConfigChanged = {
           }
           checkEnd(reader, stop); config_.set(key, value ?? ''); break;
         }
+        case 122: owner_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, config: config_ };
+    return { group: group_, config: config_, owner: owner_ };
   },
   decode(bytes: Uint8Array): GroupConfigChanged {
     return decodeMessage('GroupConfigChanged', bytes, (reader) => GroupConfigChanged.read(reader, reader.len));

@@ -56,6 +56,8 @@ export interface ShareHeadValue {
   readonly position?: SharePositionValue | undefined;
   /** How many partitions the topic had when the queue began to read it. */
   readonly partitionCount: number;
+  /** The name of the principal that is charged for it. */
+  readonly owner: string;
 }
 
 export const ShareHeadValue = {
@@ -66,6 +68,7 @@ export const ShareHeadValue = {
     if (message.revision !== 0) writeVarint64(writer.uint32(32), 'uint64', message.revision);
     if (message.position !== undefined) SharePositionValue.write(message.position, writer.uint32(42).fork()).ldelim();
     if (message.partitionCount !== 0) writer.uint32(48).uint32(message.partitionCount);
+    if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: ShareHeadValue): readonly Uint8Array[] {
@@ -78,6 +81,7 @@ export const ShareHeadValue = {
     let revision_: number = 0;
     let position_: SharePositionValue | undefined = undefined;
     let partitionCount_: number = 0;
+    let owner_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -87,11 +91,12 @@ export const ShareHeadValue = {
         case 32: revision_ = readVarint64(reader, 'uint64', 'revision'); break;
         case 42: position_ = SharePositionValue.read(reader, beginNested(reader)); break;
         case 48: partitionCount_ = reader.uint32(); break;
+        case 122: owner_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { leaderEpoch: leaderEpoch_, session: session_, sequence: sequence_, revision: revision_, position: position_, partitionCount: partitionCount_ };
+    return { leaderEpoch: leaderEpoch_, session: session_, sequence: sequence_, revision: revision_, position: position_, partitionCount: partitionCount_, owner: owner_ };
   },
   decode(bytes: Uint8Array): ShareHeadValue {
     return decodeMessage('ShareHeadValue', bytes, (reader) => ShareHeadValue.read(reader, reader.len));
@@ -298,6 +303,8 @@ export interface OpenShareRequest {
   readonly position?: SharePositionValue | undefined;
   /** How many partitions the topic has now. */
   readonly partitionCount: number;
+  /** The name of the principal that is charged for it. */
+  readonly owner: string;
 }
 
 export const OpenShareRequest = {
@@ -307,6 +314,7 @@ export const OpenShareRequest = {
     if (message.revision !== 0) writeVarint64(writer.uint32(24), 'uint64', message.revision);
     if (message.position !== undefined) SharePositionValue.write(message.position, writer.uint32(34).fork()).ldelim();
     if (message.partitionCount !== 0) writer.uint32(40).uint32(message.partitionCount);
+    if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: OpenShareRequest): readonly Uint8Array[] {
@@ -318,6 +326,7 @@ export const OpenShareRequest = {
     let revision_: number = 0;
     let position_: SharePositionValue | undefined = undefined;
     let partitionCount_: number = 0;
+    let owner_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -326,11 +335,12 @@ export const OpenShareRequest = {
         case 24: revision_ = readVarint64(reader, 'uint64', 'revision'); break;
         case 34: position_ = SharePositionValue.read(reader, beginNested(reader)); break;
         case 40: partitionCount_ = reader.uint32(); break;
+        case 122: owner_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { share: share_, leaderEpoch: leaderEpoch_, revision: revision_, position: position_, partitionCount: partitionCount_ };
+    return { share: share_, leaderEpoch: leaderEpoch_, revision: revision_, position: position_, partitionCount: partitionCount_, owner: owner_ };
   },
   decode(bytes: Uint8Array): OpenShareRequest {
     return decodeMessage('OpenShareRequest', bytes, (reader) => OpenShareRequest.read(reader, reader.len));
@@ -545,6 +555,36 @@ export const ShareChanged = {
   },
   decode(bytes: Uint8Array): ShareChanged {
     return decodeMessage('ShareChanged', bytes, (reader) => ShareChanged.read(reader, reader.len));
+  },
+};
+
+export interface WriteShareResponse {
+  /** Whether the queue's owner has no room for more blocks at the coordinator. */
+  readonly isFull: boolean;
+}
+
+export const WriteShareResponse = {
+  write(message: WriteShareResponse, writer: Writer): Writer {
+    if (message.isFull) writer.uint32(8).bool(message.isFull);
+    return writer;
+  },
+  encode(message: WriteShareResponse): readonly Uint8Array[] {
+    return [WriteShareResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): WriteShareResponse {
+    let isFull_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: isFull_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { isFull: isFull_ };
+  },
+  decode(bytes: Uint8Array): WriteShareResponse {
+    return decodeMessage('WriteShareResponse', bytes, (reader) => WriteShareResponse.read(reader, reader.len));
   },
 };
 

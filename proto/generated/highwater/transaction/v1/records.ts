@@ -23,6 +23,8 @@ export interface StoredTransaction {
   /** Epoch milliseconds, by the coordinator's clock. */
   readonly startedAtMs: number;
   readonly updatedAtMs: number;
+  /** The name of the principal that is charged for the ID. */
+  readonly owner: string;
 }
 
 export const StoredTransaction = {
@@ -39,6 +41,7 @@ export const StoredTransaction = {
     if (message.revision !== 0) writeVarint64(writer.uint32(80), 'uint64', message.revision);
     if (message.startedAtMs !== 0) writeVarint64(writer.uint32(88), 'uint64', message.startedAtMs);
     if (message.updatedAtMs !== 0) writeVarint64(writer.uint32(96), 'uint64', message.updatedAtMs);
+    if (message.owner.length > 0) writer.uint32(122).string(message.owner);
     return writer;
   },
   encode(message: StoredTransaction): readonly Uint8Array[] {
@@ -57,6 +60,7 @@ export const StoredTransaction = {
     let revision_: number = 0;
     let startedAtMs_: number = 0;
     let updatedAtMs_: number = 0;
+    let owner_: string = '';
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -72,11 +76,12 @@ export const StoredTransaction = {
         case 80: revision_ = readVarint64(reader, 'uint64', 'revision'); break;
         case 88: startedAtMs_ = readVarint64(reader, 'uint64', 'started_at_ms'); break;
         case 96: updatedAtMs_ = readVarint64(reader, 'uint64', 'updated_at_ms'); break;
+        case 122: owner_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { version: version_, phase: phase_, producer: producer_, previous: previous_, writer: writer_, instanceId: instanceId_, timeoutMs: timeoutMs_, number: number_, participants: participants_, revision: revision_, startedAtMs: startedAtMs_, updatedAtMs: updatedAtMs_ };
+    return { version: version_, phase: phase_, producer: producer_, previous: previous_, writer: writer_, instanceId: instanceId_, timeoutMs: timeoutMs_, number: number_, participants: participants_, revision: revision_, startedAtMs: startedAtMs_, updatedAtMs: updatedAtMs_, owner: owner_ };
   },
   decode(bytes: Uint8Array): StoredTransaction {
     return decodeMessage('StoredTransaction', bytes, (reader) => StoredTransaction.read(reader, reader.len));

@@ -51,7 +51,7 @@ describe('lock table', () => {
     expect(renew('b', 1_000)).toBeUndefined();
     expect(holderAt(1_000)?.claimId).toBe('c');
     expect(holderAt(1_999)).toBeUndefined();
-    expect([table.locks.size, table.claimCount]).toEqual([0, 0]);
+    expect(table.locks.size).toBe(0);
   });
 
   it('after a failover, keeps the holder for its TTL plus the broker lease', () => {
@@ -84,12 +84,9 @@ describe('lock table', () => {
     expect(stored.map(({ key, value }) => lockMachine.decode(key, value))).toEqual(log);
   });
 
-  it('limits the waiters of a lock and the claims of a shard', () => {
-    const { enqueue, table } = createTable();
-    while (table.claimCount < limits.maxLockWaiters) enqueue(`claim-${table.claimCount}`);
+  it('limits the waiters of a lock', () => {
+    const { enqueue } = createTable();
+    for (let at = 0; at < limits.maxLockWaiters; at++) enqueue(`claim-${at}`);
     expect(() => enqueue('extra')).toThrow('already has 1000 waiters');
-    while (table.claimCount < limits.maxLockClaimsPerShard)
-      enqueue('a', 0, `lock-${table.claimCount}`);
-    expect(() => enqueue('a', 0, 'extra')).toThrow('already has 12500 holders and waiters');
   });
 });

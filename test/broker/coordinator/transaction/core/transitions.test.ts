@@ -20,7 +20,7 @@ import { limits } from '../../../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../../../proto/model/transactional-id.ts';
 
-const context = { wallMs: 0, maxEpoch: 3, participantCount: 0, freshProducerId: producerId(2) };
+const context = { wallMs: 0, maxEpoch: 3, freshProducerId: producerId(2) };
 const participant = { kind: 'group', key: 'g' } as const;
 const identity = (id: number, epoch: number) => ({
   producerId: producerId(id),
@@ -29,7 +29,7 @@ const identity = (id: number, epoch: number) => ({
 const [first, last, fresh] = [identity(1, 0), identity(1, 2), identity(2, 0)];
 
 const init = (state?: TransactionState, current?: ProducerIdentity, instanceId = '') =>
-  decideInit(state, { timeoutMs: 1_000, current, instanceId }, context);
+  decideInit(state, { timeoutMs: 1_000, current, instanceId, owner: 'shop' }, context);
 const enlist = (
   state: TransactionState,
   sender: ProducerIdentity,
@@ -80,28 +80,6 @@ describe('decideInit', () => {
 });
 
 describe('decideEnlist', () => {
-  it("refuses participants above the coordinator's total, until another transaction finishes", () => {
-    const shard = {
-      byId: new Map(),
-      byWriter: new Map(),
-      participantCount: limits.maxShardParticipants - 1,
-    };
-    const request = { ...fresh, participants: [participant], addsParticipant: true, revision: 1 };
-    const decide = () =>
-      decideEnlist(accepted(init()), request, {
-        ...context,
-        participantCount: shard.participantCount,
-      });
-    const other = openedBy(first);
-    replayTransaction(shard, { transactionalId: 'other', state: other });
-    expect(decide()).toMatchObject({ code: 'OVERLOADED' });
-    replayTransaction(shard, {
-      transactionalId: 'other',
-      state: finished(end(other, first, true)),
-    });
-    expect(decide().kind).toBe('accepted');
-  });
-
   it("waits for the previous transaction's markers, as does a new producer", () => {
     const ending = accepted(end(openedBy(first), first, true));
     expect([enlist(ending, ending.producer).kind, init(ending).kind]).toEqual([

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ShareSessions } from '../../../../../broker/listeners/kafka/share/sessions.ts';
 import { kafkaErrors } from '../../../../../proto/kafka/error-codes.ts';
 import { partitionNumber } from '../../../../../proto/model/ids.ts';
+import { createStatePools } from '../../../../support/state-pools.ts';
 import { topicIdFor } from '../../../coordinator/group/group-builders.ts';
 
 const partitions = (...numbers: number[]) =>
@@ -9,9 +10,10 @@ const partitions = (...numbers: number[]) =>
 const worker = (memberId: string) => ({ queue: 'q', memberId });
 const limitReached = { errorCode: kafkaErrors.SHARE_SESSION_LIMIT_REACHED };
 
-/** A connection has capacity for two empty sessions, and the broker for sixteen. */
+/** A principal has room for two empty sessions. */
 function fixture() {
-  const sessions = new ShareSessions(32 * 1024);
+  const sessions = new ShareSessions();
+  const pools = createStatePools(undefined, 64 * 1024);
   const lost: string[] = [];
   const step = (memberId: string, epoch: number, added: number[] = [], forgotten: number[] = []) =>
     sessions.advance(worker(memberId), {
@@ -19,11 +21,13 @@ function fixture() {
       added: partitions(...added),
       forgotten: partitions(...forgotten),
     });
-  const connect = (serial: number) => {
+  const connect = (name = 'shop') => {
     const socket = new AbortController();
-    const owner = { serial, closed: socket.signal };
+    const owner = { closed: socket.signal };
     const open = (memberId: string) => {
-      sessions.open(worker(memberId), owner, () => lost.push(memberId));
+      sessions.open(worker(memberId), owner, pools.openSession({ name }), () =>
+        lost.push(memberId),
+      );
       return step(memberId, 0);
     };
     return { open, close: () => socket.abort() };
@@ -34,7 +38,7 @@ function fixture() {
 describe('ShareSessions', () => {
   it('remembers partitions, and accepts each epoch once', () => {
     const { connect, step } = fixture();
-    connect(1).open('a');
+    connect().open('a');
     step('a', 1, [0, 1]);
     expect(step('a', 1, [5])).toMatchObject({ errorCode: kafkaErrors.INVALID_SHARE_SESSION_EPOCH });
     expect(step('a', 2, [2], [0])).toEqual(partitions(1, 2));
@@ -44,23 +48,22 @@ describe('ShareSessions', () => {
 
   it('ends a session with its connection, unless it was reopened on another', () => {
     const { connect, lost, step } = fixture();
-    const first = connect(1);
+    const first = connect();
     first.open('a');
     first.open('b');
-    connect(2).open('b');
+    connect().open('b');
     first.close();
     expect(lost).toEqual(['a']);
     expect(step('b', 1)).toEqual([]);
   });
 
-  it('limits the memory of each connection and of the broker', () => {
+  it('limits the sessions of a principal across its connections', () => {
     const { connect } = fixture();
-    const greedy = connect(0);
-    expect(['a', 'b', 'c'].map(greedy.open)).toMatchObject([[], [], limitReached]);
-    for (let serial = 1; serial <= 14; serial++)
-      expect(connect(serial).open(`m${serial}`)).toEqual([]);
-    expect(connect(15).open('late')).toMatchObject(limitReached);
+    const greedy = connect();
+    expect(['a', 'b'].map(greedy.open)).toEqual([[], []]);
+    expect(connect().open('late')).toMatchObject(limitReached);
+    expect(connect('hr').open('other')).toEqual([]);
     greedy.close();
-    expect(connect(16).open('late')).toEqual([]);
+    expect(connect().open('late')).toEqual([]);
   });
 });

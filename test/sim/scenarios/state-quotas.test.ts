@@ -1,0 +1,73 @@
+import { describe, expect, it } from 'vitest';
+import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import { revision } from '../../../proto/model/offset.ts';
+import {
+  expectAssignmentLimited,
+  expectQueuePartitionsLimited,
+  expectQuotaHolds,
+  startWithQuota,
+  writers,
+} from './state-quotas.ts';
+
+describe('a state quota', () => {
+  it('limits only the growth of offsets, and only for their owner, also after a restart', () =>
+    expectQuotaHolds('groups'));
+
+  it.each(['transactions', 'locks', 'settings'] as const)(
+    'limits only the growth of %s, and only for their owner',
+    { tags: 'slow' },
+    expectQuotaHolds,
+  );
+
+  it(
+    "limits a queue's partitions, and opens the rest once there is room",
+    { tags: 'slow' },
+    expectQueuePartitionsLimited,
+  );
+
+  it(
+    "limits a group's assignment when a topic grows, until there is room",
+    { tags: 'slow' },
+    expectAssignmentLimited,
+  );
+
+  it("limits a principal's watches across connections, until one ends", async () => {
+    const { world, cluster, run } = await startWithQuota(10);
+    const topics = Array.from({ length: 1_000 }, (_, at) => String(at).padEnd(249, 'x'));
+    const watch = (host: string, headers = {}) => {
+      const channel = cluster
+        .clientRuntime(host)
+        .connector.connect(cluster.addresses[0] ?? '', host);
+      const outcome = new Promise((resolve) =>
+        channel
+          .stream(
+            metadataService.watchMetadata,
+            { onMessage: () => resolve('watching'), onClose: resolve },
+            { headers },
+          )
+          .send({ revision: revision(0), topics, acceptsChunks: false }),
+      );
+      return { channel, outcome: run(outcome) };
+    };
+    const asTenant = { authorization: 'Bearer tenant' };
+    const first = watch('a', asTenant);
+    expect(await first.outcome).toBe('watching');
+    expect(await watch('b', asTenant).outcome).toMatchObject({
+      code: 'OVERLOADED',
+      details: { kind: 'sessions' },
+    });
+    expect(await watch('operator').outcome).toBe('watching');
+    await run(first.channel.close());
+    await world.time.advance(100);
+    expect(await watch('d', asTenant).outcome).toBe('watching');
+  });
+
+  it('lets only an administrator charge another principal', async () => {
+    const { run, operator, tenant, usage } = await startWithQuota(1);
+    await expect(run(writers.groups(tenant, 'g', 'victim'))).rejects.toMatchObject({
+      code: 'PERMISSION_DENIED',
+    });
+    await run(writers.groups(operator, 'g', 'tenant'));
+    expect(await usage('groups')).toBeDefined();
+  });
+});
