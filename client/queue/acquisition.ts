@@ -1,6 +1,7 @@
 import { reclaimGraceMs } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { rethrowAtCaller } from '../errors.ts';
 import { finishedError, finishesRecord, notHeldError, type Verdict } from './acknowledger.ts';
 import type { ReceivedRecord } from './receiver.ts';
 
@@ -63,7 +64,7 @@ export class Acquisition {
     this.#verdict = verdict;
     const confirmed = this.#host.send(this.received, verdict);
     this.#host.onEnded(this);
-    await confirmed;
+    await confirmed.catch(rethrowAtCaller);
   }
 
   /** Gives the record back without waiting. If that fails, its lock expires instead. */

@@ -7,7 +7,7 @@ import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { Acknowledger, notHeldError, type Verdict } from './acknowledger.ts';
 import { Acquisition, type AcquisitionHost } from './acquisition.ts';
 import type { ReceivedRecord } from './receiver.ts';
-import type { WorkerContext } from './worker-context.ts';
+import { describeJob, type WorkerContext } from './worker-context.ts';
 
 interface HoldingLimits {
   readonly prefetch: number;
@@ -22,6 +22,7 @@ const maxSurplusMs = 250;
 const maxSweepIntervalMs = 250;
 
 export class HeldRecords {
+  readonly #context: WorkerContext;
   readonly #limits: HoldingLimits;
   readonly #onDemand: () => void;
   readonly #acknowledger: Acknowledger;
@@ -42,6 +43,7 @@ export class HeldRecords {
   /** `onDemand` is called whenever `demand` may have grown. */
   constructor(context: WorkerContext, limits: HoldingLimits, onDemand: () => void) {
     const { clock } = context.runtime;
+    this.#context = context;
     this.#limits = limits;
     this.#onDemand = onDemand;
     this.#acknowledger = new Acknowledger(context);
@@ -105,6 +107,19 @@ export class HeldRecords {
     for (const acquisition of this.#takenAtMs.keys()) acquisition.abandon('release', reason);
   }
 
+  /** Fails the attempt of a job that has exceeded `jobTimeoutMs`, unless it has ended. */
+  timeOut(acquisition: Acquisition): void {
+    if (!acquisition.isHeld) return;
+    const problem = `exceeded jobTimeoutMs (${this.#limits.jobTimeoutMs})`;
+    const { place, fields } = describeJob(this.#context, acquisition.received.record);
+    this.#context.log.warnPeriodically(
+      'HIGHWATER_JOB_TIMED_OUT',
+      `The job at ${place} ${problem}.`,
+      fields,
+    );
+    acquisition.abandon('release', `the job ${problem}`);
+  }
+
   /** Resolves once nothing is held and every verdict has an outcome. Supports one caller. */
   drain(): Promise<void> {
     return new Promise((resolve) => {
@@ -164,8 +179,7 @@ export class HeldRecords {
       if (nowMs - surplus.received.lockedAtMs >= maxSurplusMs)
         surplus.abandon('return', 'the worker is busy');
     for (const [acquisition, takenAtMs] of this.#takenAtMs)
-      if (nowMs - takenAtMs >= jobTimeoutMs)
-        acquisition.abandon('release', `the job exceeded jobTimeoutMs (${jobTimeoutMs})`);
+      if (nowMs - takenAtMs >= jobTimeoutMs) this.timeOut(acquisition);
     for (const acquisition of this.#byRecord.values()) void acquisition.keepAlive();
     if (this.#byRecord.size > 0) this.#scheduleSweep();
   }

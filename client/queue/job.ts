@@ -6,10 +6,11 @@ import type { Duration } from '../../proto/model/units.ts';
 import { describeError, describeStack } from '../errors.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
 import {
+  formatValue,
+  invalidRequest,
   rejectUnknownOptions,
-  validateCount,
+  toMs,
   validateOptions,
-  withDurations,
 } from '../validation.ts';
 import type { Acquisition } from './acquisition.ts';
 
@@ -17,9 +18,9 @@ import type { Acquisition } from './acquisition.ts';
 export type Job<Item = ReadRecord> = Item & JobControls;
 
 /**
- * What a {@link Job} adds to its record. Call one of `ack`, `retry` and `reject`, once. Each resolves
- * when its effect is replicated. It fails with `RECORD_NOT_ACQUIRED` if the worker no longer holds
- * the job, as after its lock expired, or with `RECORD_FINISHED` if the job is already finished.
+ * What a {@link Job} adds to its record. Call one of `ack`, `retry`, `postpone` and `reject`, once.
+ * Each resolves when its effect is replicated. It fails with `RECORD_NOT_ACQUIRED` if the worker no
+ * longer holds the job, as after its lock expired, or with `RECORD_FINISHED` if it is already finished.
  */
 export interface JobControls {
   /** 1 for the first delivery. */
@@ -32,6 +33,11 @@ export interface JobControls {
   ack(): Promise<void>;
   /** Fails this attempt. The job is delivered again later, or is dead if it has no attempts left. */
   retry(options?: JobRetryOptions): Promise<void>;
+  /**
+   * Gives the job back for later, without using an attempt. With key order, it holds back its key.
+   * @throws `DELAY_TOO_LONG` if retention would delete the job first. It is then still unsettled.
+   */
+  postpone(delay: Duration): Promise<void>;
   /**
    * Makes the job dead, whatever attempts it has left.
    * @param reason - A text or an error, for the dead letter.
@@ -63,18 +69,29 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
     ack: () => acquisition.settle({ type: 'accept' }),
     reject: (reason) => acquisition.settle({ type: 'reject', ...causeOf(reason) }),
     async retry(options = {}) {
-      const { afterMs, reason } = withDurations(validateOptions(options, 'retry'));
+      const { afterMs, reason } = validateOptions(options, 'retry');
       rejectUnknownOptions(options, { afterMs, reason }, 'retry');
-      const delayMs =
-        afterMs === undefined ? undefined : validateCount(Math.ceil(afterMs), 0, 'afterMs');
+      const delayMs = afterMs === undefined ? undefined : toDelayMs(afterMs, 'afterMs');
       // The caller cannot tell how far a failed transaction got. The broker retries what reached it.
       if (acquisition.verdict?.transaction !== undefined) return;
       await acquisition.settle({ type: 'release', delayMs, ...causeOf(reason) });
+    },
+    async postpone(delay) {
+      await acquisition.settle({ type: 'return', delayMs: toDelayMs(delay, 'postpone') });
     },
   };
   const job = Object.assign(record, controls);
   acquisitions.set(job, acquisition);
   return job;
+}
+
+function toDelayMs(delay: Duration, label: string): number {
+  const ms = toMs(delay, label);
+  if (typeof ms === 'number' && ms >= 0 && Number.isSafeInteger(Math.ceil(ms)))
+    return Math.ceil(ms);
+  throw invalidRequest(
+    `${label} ${formatValue(delay)}: expected milliseconds from 0, or a duration such as "5m"`,
+  );
 }
 
 /** Returns the function that acknowledges `job` in a transaction, or undefined if it is not a job. */

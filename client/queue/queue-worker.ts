@@ -22,11 +22,12 @@ import {
 import { interruptible } from '../waiting.ts';
 import type { Verdict } from './acknowledger.ts';
 import type { Acquisition } from './acquisition.ts';
+import { HandlerWatchdog } from './handler-watchdog.ts';
 import { HeldRecords } from './held-records.ts';
 import { causeOf, createJob, type Job, wasStaged } from './job.ts';
 import { runMembership } from './queue-membership.ts';
 import { Receiver } from './receiver.ts';
-import type { WorkerContext } from './worker-context.ts';
+import { describeJob, type WorkerContext } from './worker-context.ts';
 
 /** Options for {@link Client.queue}. */
 export interface QueueWorkerOptions<T extends string | Topic = string> {
@@ -44,7 +45,8 @@ export interface QueueWorkerOptions<T extends string | Topic = string> {
    */
   readonly prefetch?: number;
   /**
-   * How long a job may stay unsettled, in milliseconds. Then its signal aborts and the attempt fails.
+   * How long a job may stay unsettled, in milliseconds. Then its signal aborts, the attempt fails,
+   * and the next job starts even if the handler has not ended.
    * @defaultValue 1800000 (30 minutes)
    */
   readonly jobTimeoutMs?: Duration;
@@ -64,6 +66,12 @@ export interface QueueRunOptions {
    * @defaultValue 1
    */
   readonly concurrency?: number;
+  /**
+   * How many jobs may have a handler that still runs a second after `jobTimeoutMs`. One more ends the
+   * run with `HANDLERS_HUNG`. May be `Infinity`.
+   * @defaultValue twice `concurrency`, and at least 10
+   */
+  readonly maxHungJobs?: number;
 }
 
 /** Handles one job. A returned promise is awaited. `signal` is the job's own. */
@@ -81,6 +89,7 @@ const leaveGraceMs = 3_000;
 export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>, AsyncDisposable {
   readonly #context: WorkerContext;
   readonly #topics: ReadonlyMap<string, string | Topic> | undefined;
+  readonly #jobTimeoutMs: number;
   readonly #signal: AbortSignal | undefined;
   readonly #onClosed: () => void;
   readonly #held: HeldRecords;
@@ -88,6 +97,8 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   readonly #guard: EventLoopGuard;
   readonly #leaving = new AbortController();
   readonly #closed = new AbortController();
+  /** Aborts when the worker stops trying to tell the coordinator that it has left. */
+  readonly #left = new AbortController();
   #membership: Promise<void> | undefined;
   #handlers: Promise<unknown> | undefined;
   readonly #closeDeadline: CloseDeadline;
@@ -110,6 +121,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
       fail: (error) => this.#fail(error),
     };
     this.#topics = settings.topics;
+    this.#jobTimeoutMs = settings.jobTimeoutMs;
     this.#signal = options.signal;
     this.#onClosed = onClosed;
     this.#closeDeadline = new CloseDeadline(context.runtime.clock, settings.closeTimeoutMs);
@@ -131,19 +143,23 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
    * {@link NonRetriableError} rejects it.
    *
    * @throws `UNKNOWN_QUEUE`, `PERMISSION_DENIED` or another error that stops the worker from
-   * receiving. A handler's error never ends the run.
+   * receiving, or `HANDLERS_HUNG`. A handler's error never ends the run.
    */
   async run(handler: JobHandler<Item>, options: QueueRunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
       throw invalidRequest(`run ${formatValue(handler)}: expected a function that handles one job`);
-    const { concurrency = 1 } = validateOptions(options, 'run');
-    rejectUnknownOptions(options, { concurrency }, 'run');
-    const length = Math.min(maxJobs, validateCount(concurrency, 1, 'concurrency'));
+    const { concurrency: length, maxHungJobs } = runSettings(options);
     this.#start();
+    const watchdog = new HandlerWatchdog(
+      this.#context,
+      { jobTimeoutMs: this.#jobTimeoutMs, maxHungJobs },
+      (acquisition) => this.#held.timeOut(acquisition),
+    );
+    listenForAbort(this.#closed.signal, () => watchdog.close());
     this.#handlers = Promise.all(
       Array.from({ length }, async () => {
         for await (const acquisition of this.#acquisitions())
-          await this.#handle(acquisition, handler);
+          await watchdog.watch(acquisition, this.#handle(acquisition, handler));
       }),
     );
     await new Promise<void>((resolve) => listenForAbort(this.#leaving.signal, resolve));
@@ -185,8 +201,10 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
       throw invalidRequest(
         'the worker is already running; call client.queue() again for another one',
       );
-    this.#membership = runMembership(this.#context, this.#leaving.signal, (assigned) =>
-      this.#receiver.assign(assigned),
+    this.#membership = runMembership(
+      { ...this.#context, signal: this.#left.signal },
+      this.#leaving.signal,
+      (assigned) => this.#receiver.assign(assigned),
     );
   }
 
@@ -261,15 +279,12 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
   }
 
   #onJobFailed(acquisition: Acquisition, err: unknown): undefined {
-    const { log, queue } = this.#context;
-    const {
-      record: { topic, partition, offset },
-      attempt,
-      maxAttempts,
-    } = acquisition.received;
+    const { log } = this.#context;
+    const { record, attempt, maxAttempts } = acquisition.received;
+    const job = describeJob(this.#context, record);
     const { reason, stack } = causeOf(err);
-    const message = `Attempt ${attempt} of ${maxAttempts} failed for offset ${offset} of ${topic}/${partition} in queue "${queue}": ${reason}`;
-    const fields = { group: queue, topic, partition, offset: String(offset), attempt, err };
+    const message = `Attempt ${attempt} of ${maxAttempts} failed for ${job.place}: ${reason}`;
+    const fields = { ...job.fields, attempt, err };
     log.debug(message, fields);
     log.warnPeriodically('HIGHWATER_JOB_FAILED', message, fields);
     this.#settle(acquisition, { type: isPermanent(err) ? 'reject' : 'release', reason, stack });
@@ -305,7 +320,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
 
   async #close(): Promise<void> {
     const timeout = (ms: number) =>
-      sleep(this.#context.runtime.clock, ms, this.#closed.signal).catch(() => undefined);
+      sleep(this.#context.runtime.clock, ms, this.#left.signal).catch(() => undefined);
     this.#signal?.removeEventListener('abort', this.#onAbort);
     // Leaving first lets other workers take over the partitions while this one finishes its jobs.
     this.#leaving.abort();
@@ -314,11 +329,15 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
       this.#held.drain(),
     );
     await this.#closeDeadline.wait(drained);
-    await Promise.race([this.#membership, timeout(leaveGraceMs)]);
     this.#closed.abort();
     this.#held.close();
     this.#guard.close();
-    await this.#receiver.close();
+    // An unreachable coordinator must not delay the release of the jobs.
+    await Promise.all([
+      this.#receiver.close(),
+      Promise.race([this.#membership, timeout(leaveGraceMs)]),
+    ]);
+    this.#left.abort();
     this.#onClosed();
   }
 }
@@ -328,7 +347,21 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
  * repeating one request, so an aborted transaction or a closed producer must not make a job dead.
  */
 function isPermanent(error: unknown): boolean {
-  return error instanceof HighwaterError ? error.code === 'SCHEMA_MISMATCH' : !isRetriable(error);
+  return error instanceof HighwaterError
+    ? error.code === 'SCHEMA_MISMATCH' || error.code === 'DELAY_TOO_LONG'
+    : !isRetriable(error);
+}
+
+function runSettings(options: QueueRunOptions): Required<QueueRunOptions> {
+  rejectUnknownOptions(
+    validateOptions(options, 'run'),
+    { concurrency: true, maxHungJobs: true },
+    'run',
+  );
+  const concurrency = Math.min(maxJobs, validateCount(options.concurrency ?? 1, 1, 'concurrency'));
+  const { maxHungJobs = Math.max(10, 2 * concurrency) } = options;
+  if (maxHungJobs !== Number.POSITIVE_INFINITY) validateCount(maxHungJobs, 0, 'maxHungJobs');
+  return { concurrency, maxHungJobs };
 }
 
 function workerSettings(queue: string, options: QueueWorkerOptions<string | Topic>) {

@@ -1,6 +1,7 @@
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
 import { describeCause } from '../client-log.ts';
+import type { ReadRecord } from '../reader/read-record.ts';
 
 /** Dependencies shared by the components of one queue worker. */
 export interface WorkerContext extends ClientContext {
@@ -19,4 +20,12 @@ export function warnStalled(
 ): void {
   const message = `A worker of queue "${queue}" is still trying to ${activity}: ${describeCause(err)}`;
   log.warnPeriodically('HIGHWATER_QUEUE_STALLED', message, { group: queue, err });
+}
+
+/** Identifies a job in a message, and in the fields of a log entry. */
+export function describeJob({ queue }: WorkerContext, { topic, partition, offset }: ReadRecord) {
+  return {
+    place: `offset ${offset} of ${topic}/${partition} in queue "${queue}"`,
+    fields: { group: queue, topic, partition, offset: String(offset) },
+  };
 }

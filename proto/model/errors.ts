@@ -299,11 +299,19 @@ export const errorTable = {
   // Queue delivery
   RECORD_NOT_ACQUIRED: permanent(
     'FAILED_PRECONDITION',
-    'The worker does not hold the record: its lock expired, the leader changed, or another worker has it.',
+    'The worker does not hold the record: its lock expired, it did not reclaim the record from a new leader, or another worker has it.',
   ),
   RECORD_FINISHED: permanent(
     'FAILED_PRECONDITION',
     'The record was already accepted or is dead, and will not be delivered again.',
+  ),
+  DELAY_TOO_LONG: permanent(
+    'INVALID_ARGUMENT',
+    "A job cannot wait this long, because its topic's retention would delete it first.",
+  ),
+  HANDLERS_HUNG: permanent(
+    'RESOURCE_EXHAUSTED',
+    'A queue worker stopped because too many handlers kept running after their timeout.',
   ),
   QUEUE_STATE_FENCED: permanent(
     'FAILED_PRECONDITION',

@@ -4,8 +4,7 @@ import { openClient } from '../../../client/client.ts';
 import { defineTopic, type Job, NonRetriableError } from '../../../client/index.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startQueue } from './queue-cluster.ts';
-
-const label = (job: Job) => `${job.text()}#${job.attempt}`;
+import { connectWorker, hang, label } from './workers.ts';
 
 describe('QueueWorker.run', () => {
   it('acknowledges, retries or rejects each job according to its handler', async () => {
@@ -51,7 +50,9 @@ describe('QueueWorker.run', () => {
     expect(await q.describe()).toMatchObject({ dead: 0 });
   });
 
-  it('keeps a job that crashes workers from using up the attempts of jobs from other leaders', async () => {
+  it('keeps a job that crashes workers from using up the attempts of jobs from other leaders', {
+    tags: 'slow',
+  }, async () => {
     const q = await startQueue({ attempts: 3 }, 3);
     await q.send('poison', 'a', 'b', 'c');
     const startWorker = async (number: number): Promise<void> => {
@@ -117,6 +118,68 @@ describe('QueueWorker.run', () => {
     );
     await q.drained();
     expect((await q.read('results')).map((record) => record.text())).toEqual(['a#2']);
+  });
+});
+
+describe('QueueWorker options', () => {
+  it('are refused with what is accepted', async () => {
+    const { client } = await startQueue();
+    expect(() => client.queue('')).toThrow('expected the name of a queue');
+    for (const [options, message] of [
+      [{ prefech: 1 }, 'expected prefetch'],
+      [{ prefetch: -1 }, 'prefetch -1: expected'],
+      [{ jobTimeoutMs: 0 }, 'jobTimeoutMs 0: expected'],
+      [{ jobTimeoutMs: 'long' }, 'jobTimeoutMs "long": expected'],
+      [{ topics: 'jobs' }, 'topics: expected a list'],
+    ])
+      expect(() => client.queue('mail', options as never)).toThrow(message);
+    const worker = client.queue('mail');
+    await expect(worker.run('send' as never)).rejects.toThrow('expected a function');
+    for (const [options, message] of [
+      [{ concurrency: 0 }, 'concurrency 0: expected'],
+      [{ maxHungJobs: -1 }, 'maxHungJobs -1: expected'],
+      [{ attempts: 3 }, 'expected one of concurrency, maxHungJobs'],
+    ])
+      await expect(worker.run(label, options as never)).rejects.toThrow(message);
+  });
+});
+
+describe("a QueueWorker's life", () => {
+  it('has one run, which ends with CANCELLED after its jobs if the signal aborts', async () => {
+    const q = await startQueue();
+    await q.send('a', 'b');
+    const stop = new AbortController();
+    const worker = q.client.queue('mail', { signal: stop.signal });
+    const running = worker.run(() => {
+      stop.abort();
+      return q.pause(200);
+    });
+    await expect(worker.run(label)).rejects.toThrow('already running');
+    await expect(q.run(running)).rejects.toMatchObject({ code: 'CANCELLED' });
+    expect(await q.describe()).toMatchObject({ ready: 1, inFlight: 0, workers: [] });
+  });
+
+  it('cannot begin after close, or with an aborted signal', async () => {
+    const { client, run } = await startQueue();
+    const closed = client.queue('mail');
+    await run(closed.close());
+    await expect(closed.run(label)).rejects.toMatchObject({ code: 'CLOSED' });
+    await expect(
+      client.queue('mail', { signal: AbortSignal.abort() }).run(label),
+    ).rejects.toMatchObject({ code: 'CANCELLED' });
+  });
+
+  it('ends with its client, which releases a hung job within its own timeout', async () => {
+    const q = await startQueue({ lockMs: '10m' });
+    await q.send('a');
+    const { client } = await connectWorker(q, 'w');
+    const signals: AbortSignal[] = [];
+    const running = client.queue('mail').run((job) => hang(signals.push(job.signal)));
+    await q.until(() => signals.length === 1);
+    const startMs = q.clock.now();
+    await q.run(Promise.all([client.close({ timeoutMs: 500 }), running]));
+    expect(q.clock.now() - startMs).toBeLessThanOrEqual(500);
+    expect([signals[0]?.aborted, label((await q.take()).job)]).toEqual([true, 'a#2']);
   });
 });
 

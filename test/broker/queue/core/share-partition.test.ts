@@ -5,7 +5,11 @@ import {
   SharePartition,
 } from '../../../../broker/queue/core/share-partition.ts';
 import { halfOf, SuspectGroup } from '../../../../broker/queue/core/suspect-group.ts';
-import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
+import {
+  type Acknowledgement,
+  type AcknowledgeType,
+  reclaimGraceMs,
+} from '../../../../proto/model/delivery.ts';
 import { producerId } from '../../../../proto/model/ids.ts';
 import { offset, producerEpoch } from '../../../../proto/model/offset.ts';
 import { defaultQueueSettings } from '../../../../proto/model/queue-settings.ts';
@@ -42,14 +46,15 @@ class Fixture {
     this.share.advance({ nowMs: this.#nowMs, wallMs: this.#nowMs });
   }
 
-  take(memberId = 'a', maxRecords = 1_000): number[] {
+  take(memberId = 'a', maxRecords = 1_000, delivery = 0): number[] {
     const { count, group = new SuspectGroup() } = this.share.holdingsOf(memberId);
     const suspects = this.share.reserveSuspects(
-      { memberId, maxRecords },
+      { memberId, maxRecords, delivery },
       group,
       halfOf(count + maxRecords),
     );
-    const offsets = suspects.length > 0 ? suspects : this.share.reserve({ memberId, maxRecords });
+    const offsets =
+      suspects.length > 0 ? suspects : this.share.reserve({ memberId, maxRecords, delivery });
     this.share.acquire(offsets);
     return offsets;
   }
@@ -196,6 +201,122 @@ describe('retries', () => {
       expect(queue.share.counters.accepted).toBe(9);
     },
   );
+});
+
+describe('a new leader', () => {
+  /** Worker `a` holds record 0 from delivery 7. */
+  function inherited(policy: Partial<DeliveryPolicy> = {}): Fixture {
+    const queue = new Fixture(plain(1), { attempts: 1, ...policy });
+    queue.take('a', 1, 7);
+    queue.failOver();
+    return queue;
+  }
+
+  it('holds back only the records of numbered deliveries, each for its own worker', () => {
+    const queue = new Fixture(plain(6));
+    for (const [worker, delivery] of [
+      ['a', 1],
+      ['kafka', 0],
+      ['a', 2],
+      ['b', 2],
+      ['a', 3],
+    ] as const)
+      queue.take(worker, 1, delivery);
+    queue.failOver();
+    expect(queue.take('c')).toEqual([1, 5]);
+    const acks = [
+      [0, 1],
+      [2, 2],
+      [3, 2],
+      [4, 3],
+    ] as const;
+    expect(acks.map(([at, delivery]) => queue.ack(at, 'accept', { delivery }))).toEqual([
+      undefined,
+      undefined,
+      'RECORD_NOT_ACQUIRED',
+      undefined,
+    ]);
+  });
+
+  it.each([undefined, 6, 8])(
+    'refuses the holder of delivery 7 if it gives the number %s',
+    (delivery) => {
+      expect(inherited().ack(0, 'accept', { delivery, attempt: 1 })).toBe('RECORD_NOT_ACQUIRED');
+    },
+  );
+
+  it('frees an unclaimed record after the grace period, without counting the attempt', () => {
+    const queue = inherited({ lockMs: 3_600_000 });
+    queue.wait(reclaimGraceMs - 1);
+    expect(queue.take('b')).toEqual([]);
+    queue.wait(1);
+    expect(queue.take('b')).toEqual([0]);
+  });
+
+  it('gives a reclaimed record a whole lock, and counts its attempt', () => {
+    const queue = inherited({ lockMs: 60_000 });
+    queue.ack(0, 'renew', { delivery: 7 });
+    queue.wait(59_000);
+    expect(queue.share.counts).toMatchObject({ held: 1 });
+    queue.wait(1_000);
+    expect(queue.share.dying(1)).toMatchObject([{ attempts: 1 }]);
+  });
+
+  it('frees a record at once if its worker reports that very delivery as lost', () => {
+    const queue = inherited();
+    queue.share.undoDeliveries('a', [6, 8]);
+    queue.share.undoDeliveries('b', [7]);
+    expect(queue.take('b')).toEqual([]);
+    queue.share.undoDeliveries('a', [7]);
+    expect(queue.take('b')).toEqual([0]);
+  });
+
+  it('does not wait for a reservation that was cancelled', () => {
+    const { share } = new Fixture(plain(1));
+    const reserved = share.reserve({ memberId: 'a', maxRecords: 1, delivery: 7 });
+    share.takeChanges();
+    share.cancel(reserved);
+    expect(share.takeChanges()).toMatchObject([{ runs: [{ delivery: 0 }] }]);
+  });
+
+  it('has the stacks of unwritten dead letters, up to a limit for each block', () => {
+    const queue = new Fixture(plain(256));
+    for (const at of queue.take()) queue.ack(at, 'reject', { stack: String(at).padEnd(4_096) });
+    queue.failOver();
+    const stacks = queue.share.dying(256).flatMap(({ stack }) => stack?.trim() ?? []);
+    expect([stacks, queue.share.counts.dying]).toEqual([['0', '1', '2', '3'], 256]);
+  });
+});
+
+describe('suspects', () => {
+  it.each([0, 24, 49])('are halved until record %i of 50 crashes a worker alone', (poison) => {
+    const queue = new Fixture(plain(50));
+    const crashedWith: number[] = [];
+    let rounds = 0;
+    for (let held = queue.take('a', 50); held.length > 0; held = queue.take('a', 50), rounds++) {
+      if (held.includes(poison)) crashedWith.push(held.length);
+      else for (const at of held) queue.ack(at, 'accept');
+      queue.wait(lockMs);
+      queue.failOver();
+    }
+    expect(crashedWith.slice(0, 3)).toEqual([50, 50, 25]);
+    expect([crashedWith.length <= 7, crashedWith.at(-1), rounds <= 16]).toEqual([true, 1, true]);
+    expect(queue.share.dying(50)).toMatchObject([{ offset: poison, attempts: 5 }]);
+  });
+
+  it('fill up to half of a busy worker that asks for one record at a time', () => {
+    const queue = new Fixture(plain(20), { attempts: 1 });
+    queue.take('b');
+    queue.append(plain(9));
+    const running = queue.take();
+    queue.share.releaseWorker('b');
+    const suspects = running.flatMap((at) => {
+      const taken = queue.take('a', 1);
+      queue.ack(at, 'accept');
+      return taken;
+    });
+    expect(suspects).toEqual([0, 1, 2, 3, 4]);
+  });
 });
 
 describe('key order', () => {
