@@ -34,6 +34,7 @@ import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
+import type * as Workers from '../sim/scenarios/queue-workers.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
 import type * as StateQuotas from '../sim/scenarios/state-quotas.ts';
@@ -293,6 +294,13 @@ export const harnesses: readonly Harness[] = [
       assertNoViolation(await module.simulateCluster(seed, { variants: ['kafka-groups'] })),
     ),
   },
+  scenarioHarness<typeof Workers>('queue', 'test/sim/scenarios/queue-workers.ts', [
+    (module) => module.expectVerdictsFollowLeader(),
+    (module) => module.expectLostDeliveryReturns(),
+    (module) => module.expectUnclaimedJobReturns(),
+    (module) => module.expectPoisonDiesAlone(5),
+    (module) => module.expectOneStart('a frozen leader', 20_000),
+  ]),
   {
     name: 'queue-workload',
     areas: ['queue'],

@@ -730,7 +730,8 @@ const shareGroups: Difference[] = [
   },
   {
     kafka: 'Delivers records in smaller batches as they near their delivery limit.',
-    highwater: 'A member holds at most one record that has been abandoned twice.',
+    highwater:
+      'Records that have been abandoned twice are delivered in groups that halve with each crash, and their delivery count rises only once they are alone.',
     reason: 'A record that crashes its worker does not use up the attempts of others.',
   },
   {

@@ -148,6 +148,98 @@ export const queueMutants: readonly Mutant[] = [
     patches: [{ file, find: 'if (row.timeMs > nowMs)', replace: 'if (false)' }],
   },
   {
+    name: 'queue/reclaim-not-stored',
+    rule: 'S73',
+    breaks: 'A delivery is made before its holder is stored.',
+    patches: [
+      {
+        file,
+        find: 'isUnclaimed: false }); this.#markChanged(row.offset);',
+        replace: 'isUnclaimed: false });',
+      },
+    ],
+  },
+  {
+    name: 'queue/reclaim-without-grace',
+    rule: 'S73',
+    breaks: 'A new leader frees held records at once.',
+    patches: [{ file, find: 'Math.min(this.#policy.lockMs, reclaimGraceMs)', replace: '0' }],
+  },
+  {
+    name: 'queue/reclaim-too-late',
+    rule: 'S73',
+    breaks: 'A worker with a long lock renews it only after the grace period.',
+    patches: [
+      { file: 'client/queue/acquisition.ts', find: 'reclaimGraceMs / 5', replace: 'Infinity' },
+    ],
+  },
+  {
+    name: 'queue/reclaim-by-anyone',
+    rule: 'S74',
+    breaks: 'Any worker that knows the number of a delivery can reclaim it.',
+    patches: [
+      {
+        file,
+        find: 'row.holder === worker?.id',
+        replace: '(row.holder === worker?.id || this.#holders.deliveryOf(row)?.isUnclaimed)',
+      },
+    ],
+  },
+  {
+    name: 'queue/reclaim-any-delivery',
+    rule: 'S74',
+    breaks: "An acknowledgement applies to another of the worker's deliveries.",
+    patches: [{ file, find: 'return delivery === latest?.number;', replace: 'return true;' }],
+  },
+  {
+    name: 'queue/reclaim-undoes-all-deliveries',
+    rule: 'S74',
+    breaks: 'One lost response frees the records that the worker is running.',
+    patches: [{ file, find: 'numbers.includes(number)', replace: 'true' }],
+  },
+  {
+    name: 'queue/attempt-of-unclaimed-job',
+    rule: 'S75',
+    breaks: 'A record that may never have been delivered loses its attempt.',
+    patches: [
+      {
+        file,
+        find: 'if (this.#holders.deliveryOf(row)?.isUnclaimed) return this.#takeBack(row);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'queue/attempt-of-lost-delivery',
+    rule: 'S75',
+    breaks: 'A record whose response was lost waits for its lock, and loses its attempt.',
+    patches: [
+      {
+        file: 'broker/api/queue/delivery-api.ts',
+        find: 'undoLostDeliveries(opened, request);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'queue/attempt-of-bystander',
+    rule: 'S76',
+    breaks: 'Every suspect of a group is charged for the crash.',
+    patches: [{ file, find: 'if (group?.wasShared)', replace: 'if (false)' }],
+  },
+  {
+    name: 'queue/attempt-without-narrowing',
+    rule: 'S76',
+    breaks: 'A crash does not shrink the group, so a record kills workers for ever.',
+    patches: [
+      {
+        file: 'broker/queue/core/suspect-group.ts',
+        find: 'halfOf(this.#peakSize)',
+        replace: 'this.#peakSize',
+      },
+    ],
+  },
+  {
     name: 'queue/never-expire-locks',
     rule: 'L12',
     breaks: 'A record stays with a worker that has vanished.',

@@ -1,4 +1,4 @@
-/** Checks what the workers of a queue observed in one partition against S31 to S33 and S81. */
+/** Checks what the workers of a queue observed in one partition against S31 to S33, S73 and S81. */
 import { Violation, type World } from '../world.ts';
 
 /** A job's value. */
@@ -16,8 +16,11 @@ export interface ObservedDelivery {
   readonly spec: JobSpec;
   /** When the worker asked. The record was acquired between then and its arrival. */
   readonly askedAtMs: number;
+  readonly receivedAtMs: number;
   /** The share partition that served the request, if that is certain. */
   readonly leader: object | undefined;
+  /** Set if the acquisition outlasts its leader. */
+  readonly delivery?: number | undefined;
   /** The acquisition lasts at least this long. The worker lowers it when it lets go. */
   heldUntilMs: number;
   /** When the worker sent an acceptance that may have taken effect. */
@@ -75,6 +78,16 @@ export class QueueHistory {
       )
     )
       fail('S33', 'while it was acquired');
+    // An unnumbered delivery that arrives late may have been made before the numbered one.
+    if (
+      job.deliveries.some(
+        (other) =>
+          other.delivery !== undefined &&
+          nowMs < Math.min(other.heldUntilMs, delivery.heldUntilMs) &&
+          (delivery.delivery !== undefined || other.receivedAtMs < askedAtMs),
+      )
+    )
+      fail('S73', 'while its holder could reclaim it');
     for (const [later, other] of spec.key === undefined ? [] : this.#jobs)
       if (later > offset && other.spec.key === spec.key && other.firstReceivedAtMs < askedAtMs)
         fail('S33', `after offset ${later} of the same key`);

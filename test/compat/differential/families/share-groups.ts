@@ -198,7 +198,7 @@ class ShareGroup {
   async #reopen(member: Member): Promise<void> {
     // Nothing else would tell when Kafka has finished closing the session.
     if (member.held.size === 0) return;
-    // Highwater delivers records one at a time once they have been abandoned twice.
+    // Highwater delivers records in smaller groups once they have been abandoned twice.
     if ([...member.held.values()].some((count) => count > 1)) return;
     await this.#s.step(shareAcknowledgeApi, 1, {
       ...this.#request(member),

@@ -19,20 +19,25 @@ import type { SimCluster } from '../sim-cluster.ts';
 export interface RawJob {
   readonly offset: Offset;
   readonly attempt: number;
+  readonly delivery?: number | undefined;
   readonly value: string;
 }
 
 export function acknowledgementOf(
-  { offset, attempt }: Omit<RawJob, 'value'>,
+  { offset, attempt, delivery }: Omit<RawJob, 'value'>,
   type: AcknowledgeType,
 ): Acknowledgement {
-  return { firstOffset: offset, lastOffset: offset, attempt, type };
+  return { firstOffset: offset, lastOffset: offset, attempt, delivery, type };
 }
 
 export class RawWorker {
   /** The broker that gets the calls, until `findLeader`. */
   nodeId = 0;
   receivedBytes = 0;
+  /** Whether it numbers its deliveries and reports lost ones, like our client and unlike Kafka's. */
+  reclaims = false;
+  #lastDelivery = 0;
+  #lost: number[] = [];
   readonly #cluster: SimCluster;
   readonly #identity: { readonly queue: string; readonly memberId: string };
   readonly #partition: TopicIdPartition;
@@ -54,17 +59,21 @@ export class RawWorker {
   }
 
   async receive(limits: Partial<ReceiveRequest> = {}): Promise<RawJob[]> {
+    const delivery = this.reclaims ? ++this.#lastDelivery : undefined;
     const request = {
       ...this.#identity,
       partitions: [this.#partition],
       maxRecords: 0,
       maxBytes: 0,
       maxWaitMs: 0,
-      lost: [],
+      delivery,
+      lost: this.#lost.length === 0 ? [] : [{ ...this.#partition, deliveries: this.#lost }],
       ...limits,
     };
+    if (delivery !== undefined) this.#lost = [...this.#lost.slice(0, 7), delivery];
     const response = await this.#call(deliveryService.receive, request, request.maxWaitMs);
     const { acquired = [] } = orThrow(response.partitions[0]) ?? {};
+    this.#lost = [];
     const bytes = Buffer.concat(response.batches);
     this.receivedBytes += bytes.length;
     const jobs: RawJob[] = [];
@@ -77,17 +86,22 @@ export class RawWorker {
           ({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset,
         );
         if (range !== undefined)
-          jobs.push({ offset, attempt: range.attempt, value: String(cursor.value()) });
+          jobs.push({ offset, attempt: range.attempt, delivery, value: String(cursor.value()) });
       }
     }
     return jobs;
   }
 
   /** Resolves to the refused ranges. */
-  async acknowledge(acks: readonly Acknowledgement[], transaction?: TransactionRef) {
+  async acknowledge(
+    acks: readonly Acknowledgement[],
+    transaction?: TransactionRef,
+    memberId = this.#identity.memberId,
+  ) {
     const acknowledgements = acks.map((ack) => ({ attempt: 0, reason: '', ...ack }));
     const response = await this.#call(deliveryService.acknowledge, {
       ...this.#identity,
+      memberId,
       transaction,
       partitions: [{ ...this.#partition, acknowledgements }],
     });

@@ -3,6 +3,7 @@
 import type { ShareLeader } from '../../../../broker/queue/share-leader.ts';
 import { type Client, openClient } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/producer/producer.ts';
+import type { RefusedRange } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
 import { type AcknowledgeType, deliverAtHeader } from '../../../../proto/model/delivery.ts';
@@ -107,11 +108,11 @@ export class SimQueues {
     const partition = { topicId: topicId(jobs.topicId), partition: partitionNumber(0) };
     world.watch({ name: 'job retention', check: () => this.#observeLogStarts(jobs.topicId) });
     this.#writers = Promise.all([this.#produce(client), this.#operate(client)]).catch(report);
-    for (const name of ['worker-1', 'worker-2', 'worker-3'])
-      this.#work(
-        new RawWorker(cluster, queue, name, partition),
-        client.producer({ transactionTimeoutMs: 1_000 }),
-      ).catch(report);
+    for (const name of ['worker-1', 'worker-2', 'worker-3']) {
+      const worker = new RawWorker(cluster, queue, name, partition);
+      worker.reclaims = name !== 'worker-3';
+      this.#work(worker, client.producer({ transactionTimeoutMs: 1_000 })).catch(report);
+    }
   }
 
   /** Ends the production of jobs. From now on the workers accept everything. */
@@ -257,6 +258,7 @@ export class SimQueues {
         ...job,
         spec: parseSpec(job.value),
         askedAtMs,
+        receivedAtMs: world.time.now(),
         leader,
         heldUntilMs: askedAtMs + 0.98 * lockMs,
       };
@@ -271,6 +273,7 @@ export class SimQueues {
 
   async #handle(worker: RawWorker, producer: Producer, jobs: Held[]): Promise<void> {
     const random = this.#random;
+    if (worker.reclaims && random.below(8) === 0) await this.#reclaim(worker, jobs);
     // The longest pause makes the acknowledgement race with the lock's expiry.
     await this.#cluster.world.sleep(
       choose(random, [20, 50, 100, 100, lockMs - 20]) + random.below(40),
@@ -280,6 +283,32 @@ export class SimQueues {
       return this.#transact(worker, producer, jobs);
     await this.#acknowledge(worker, jobs, () => choose(random, acknowledgeTypes));
     if (random.below(4) === 0) await this.#acknowledge(worker, jobs, () => 'accept');
+  }
+
+  /** Moves the leadership, and renews the jobs there: as another worker, with a wrong number, and properly. */
+  async #reclaim(worker: RawWorker, jobs: Held[]): Promise<void> {
+    const { world, brokers } = this.#cluster;
+    const leader = choose(this.#random, brokers).id;
+    await this.#client?.admin.electLeader(jobsPartition, { leader, timeoutMs: lockMs });
+    const previous = worker.nodeId;
+    worker.findLeader();
+    const renewals = jobs.map((job) => acknowledgementOf(job, 'renew'));
+    const forgeries = await Promise.all([
+      worker.acknowledge(renewals, undefined, 'impostor'),
+      worker.acknowledge(
+        renewals.map(({ delivery = 0, ...ack }) => ({ ...ack, delivery: delivery + 1 })),
+      ),
+    ]);
+    const refused = await worker.acknowledge(renewals);
+    for (const job of jobs) {
+      if (forgeries.some((ranges) => refusalOf(ranges, job) === undefined))
+        world.fail('S74', `offset ${job.offset} was renewed by the wrong worker or delivery`);
+      const refusal = refusalOf(refused, job);
+      if (refusal === 'RECORD_NOT_ACQUIRED' && world.time.now() < job.heldUntilMs)
+        world.fail('S73', `the holder of offset ${job.offset} could not reclaim it`);
+      if (refusal === undefined && worker.nodeId !== previous)
+        world.reach('job reclaimed from a new leader');
+    }
   }
 
   async #acknowledge(
@@ -301,10 +330,7 @@ export class SimQueues {
       sent.map(({ job, type }) => acknowledgementOf(job, type)),
     );
     const outcomes = sent.map(({ job, type, acceptedBefore }) => {
-      const outcome =
-        refused.find(
-          ({ firstOffset, lastOffset }) => firstOffset <= job.offset && job.offset <= lastOffset,
-        )?.code ?? type;
+      const outcome = refusalOf(refused, job) ?? type;
       world.reach(`job ${outcome}`);
       if (outcome !== type) job.acceptedAtMs = acceptedBefore;
       if (['accept', 'reject', 'RECORD_FINISHED'].includes(outcome)) this.#history.onConfirmed(job);
@@ -367,6 +393,12 @@ export class SimQueues {
   #shareLeaderOn(node: SimNode | undefined): ShareLeader | undefined {
     return node?.running?.broker?.shareLeaders().find((leader) => leader.queue.name === queue);
   }
+}
+
+function refusalOf(refused: readonly RefusedRange[], { offset }: RawJob): string | undefined {
+  return refused.find(
+    ({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset,
+  )?.code;
 }
 
 function parseSpec(value: string): JobSpec {

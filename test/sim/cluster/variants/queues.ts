@@ -15,6 +15,7 @@ export const queueGoals: readonly string[] = [
   'job RECORD_FINISHED',
   'job accepted in a transaction',
   'job redelivered by a new leader',
+  'job reclaimed from a new leader',
   'job dead-lettered',
   'queue-records-dropped',
   'job expired',
