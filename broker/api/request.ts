@@ -2,6 +2,7 @@
 
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { Failure } from '../../proto/model/failure.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import type { Principal } from '../security/authenticator.ts';
 
 /** The client and lifetime of one request or stream. Created by `Admission.admit`. */
@@ -69,4 +70,13 @@ export function failureDetailBytes(failure: Failure | undefined): number {
   for (const [name, value] of failure.details)
     bytes += detailOverheadBytes + name.length + Buffer.byteLength(value);
   return bytes;
+}
+
+/** The items of a request that are served in one turn, if each takes microseconds. */
+export const itemsPerTurn = 2_000;
+
+/** Waits for the client's next turn on the event loop. Throws if the request has ended by then. */
+export async function nextTurn(context: RequestContext): Promise<void> {
+  await yieldToEventLoop(context);
+  context.signal.throwIfAborted();
 }

@@ -7,7 +7,7 @@ import protobuf from 'protobufjs/minimal.js';
 import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation } from '../model/invariant.ts';
 import { limits } from '../model/limits.ts';
-import { nameLengthError } from '../model/request-names.ts';
+import { nameLengthError, tooManyElements } from '../model/request-limits.ts';
 import type { RpcCodec } from '../runtime/rpc.ts';
 
 export const { Reader } = protobuf;
@@ -31,6 +31,7 @@ export type Writer = protobuf.Writer;
 // each list separately would not be enough.
 let messagesRead = 0;
 let valuesRead = 0;
+let elementsRead = 0;
 let isClientRequest = false;
 
 /** Returns a codec that also applies the limits that only the requests of clients have. */
@@ -39,6 +40,7 @@ export function withRequestLimits<Request>(codec: RpcCodec<Request>): RpcCodec<R
     ...codec,
     decode(bytes) {
       isClientRequest = true;
+      elementsRead = 0;
       try {
         return codec.decode(bytes);
       } finally {
@@ -144,6 +146,8 @@ export function checkListLimit(
   max: number = limits.maxRepeatedElements,
 ): void {
   if (count >= max) throw invalidField(field, `at most ${max} elements`);
+  if (isClientRequest && ++elementsRead > limits.maxRpcRequestElements)
+    throw tooManyElements(limits.maxRpcRequestElements);
 }
 
 /** Counts a string, byte field or list element against the per-message limit, and returns it. */

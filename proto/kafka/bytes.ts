@@ -1,6 +1,6 @@
 /** Reads and writes the primitive types of Kafka's protocol. All integers are big-endian. */
 import { HighwaterError } from '../model/errors.ts';
-import { nameLengthError } from '../model/request-names.ts';
+import { nameLengthError, tooManyElements } from '../model/request-limits.ts';
 import { createView } from '../records/byte-view.ts';
 
 /**
@@ -69,10 +69,11 @@ export class MessageReader {
     if (count > this.remaining)
       throw malformed(`a list has ${count} elements, but ${this.remaining} bytes remain`);
     this.#elementCount += count;
-    if (this.#elementCount > this.#maxElements)
-      throw malformed(
-        `its lists have more than ${this.#maxElements} elements in total; split the request`,
-      );
+    if (this.#elementCount <= this.#maxElements) return;
+    this.#refusal ??= tooManyElements(this.#maxElements);
+    // Beyond this, even an error for each item would take too long.
+    if (this.#elementCount > Math.min(2 * this.#maxElements, maxMessageElements))
+      throw tooManyElements(this.#maxElements);
   }
 
   int8(): number {

@@ -2,6 +2,7 @@
  * Encodes and decodes whole requests and responses. A frame is a 32-bit length, a header and a
  * message. Encoders return the frame with its length; decoders take what follows the length.
  */
+import { limits } from '../model/limits.ts';
 import { MessageReader, MessageWriter } from './bytes.ts';
 import { type Codec, compileStruct } from './codec.ts';
 import { apiVersionsApi } from './messages/connection.ts';
@@ -55,6 +56,12 @@ function isFlexibleIn({ flexibleFrom }: KafkaApi, version: number): boolean {
 /** A client reads the ApiVersions response before it knows which header the broker supports. */
 function hasResponseHeaderTags(api: KafkaApi, version: number): boolean {
   return isFlexibleIn(api, version) && api.key !== apiVersionsApi.key;
+}
+
+/** The list elements that a request may have in a cluster with this many partitions. */
+export function maxRequestElements(api: KafkaApi | undefined, partitionCount: number): number {
+  const { base, perPartition } = limits.maxKafkaRequestElements;
+  return (api?.isBulk ? limits.maxKafkaBulkRequestElements : base) + perPartition * partitionCount;
 }
 
 export function readRequestHeader(reader: MessageReader): RequestHeader {

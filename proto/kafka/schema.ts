@@ -163,6 +163,8 @@ export interface KafkaApi<Request extends Fields = Fields, Response extends Fiel
   readonly versions: readonly [min: number, max: number];
   /** The first version with compact lengths and tagged fields (KIP-482), if there is one. */
   readonly flexibleFrom?: number;
+  /** The request may have `maxKafkaBulkRequestElements`. Its handler must serve them in slices. */
+  readonly isBulk?: boolean;
   readonly request: Request;
   readonly response: Response;
 }

@@ -20,6 +20,8 @@ export interface Failure {
   readonly details: ReadonlyMap<string, string>;
 }
 
+const noDetails: ReadonlyMap<string, string> = new Map();
+
 /** Creates a failure. The message and outcome default to those in the error table. */
 export function createFailure(
   code: ErrorCode,
@@ -35,10 +37,14 @@ export function createFailure(
     message: options.message ?? spec.description,
     maybeWritten: (options.outcome ?? spec.outcome) === 'maybe-written',
     retriable: spec.retriable,
-    details: new Map(
-      Object.entries(options.details ?? {}).map(([key, value]) => [key, String(value)]),
-    ),
+    details: options.details === undefined ? noDetails : toDetailMap(options.details),
   };
+}
+
+function toDetailMap(details: ErrorDetails): Map<string, string> {
+  const map = new Map<string, string>();
+  for (const key of Object.keys(details)) map.set(key, String(details[key]));
+  return map;
 }
 
 export function errorToFailure(caught: unknown): Failure {

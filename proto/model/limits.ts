@@ -93,6 +93,8 @@ export const limits = {
    * so the limit grows with the cluster: one request can list every partition, each under its own topic.
    */
   maxKafkaRequestElements: { base: 25_000, perPartition: 2 },
+  /** Replaces that base where tools list every group, or every replica of a plan, in one request. */
+  maxKafkaBulkRequestElements: 80_000,
   /** The size of a produce request, as in Kafka. Other requests have `maxRpcMessageBytes`. */
   maxKafkaProduceBytes: 100 * MiB,
   /** Memory of all produce requests over `maxRpcMessageBytes`. Further ones wait in their sockets. */
@@ -187,6 +189,8 @@ export const limits = {
 
   /** Elements per repeated field of a decoded message. More fails with INVALID_REQUEST. */
   maxRepeatedElements: 20_000,
+  /** Elements in all lists of a client's gRPC request. More fails with INVALID_REQUEST. */
+  maxRpcRequestElements: 150_000,
   /** Partitions per fetch stream, and per message that lists those of a group or reader. */
   maxReadPartitions: 100_000,
   /** Partitions and groups in one transaction. */

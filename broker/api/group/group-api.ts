@@ -413,7 +413,7 @@ export class GroupApi {
       );
     offsets.forEach(({ index, partition }, position) => {
       const code = errors[position];
-      results[index] = { ...parsePartitionKey(partition), failure: code && createFailure(code) };
+      results[index] = { failure: code && createFailure(code), ...parsePartitionKey(partition) };
     });
     return results;
   }

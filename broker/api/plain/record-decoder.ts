@@ -186,7 +186,7 @@ function withRecords(
   { batches: _batches, batchBytes: _bytes, ...result }: PartitionData,
   records: readonly FetchedRecord[],
 ): PartitionRecords {
-  return { ...result, records };
+  return { records, ...result };
 }
 
 /** Counts the headers before allocating them, because one record can hold millions. */

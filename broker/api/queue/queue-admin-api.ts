@@ -251,7 +251,9 @@ export class QueueAdminApi {
     const { admission, progress } = this.#options;
     const { name, offsets, createIfMissing } = request;
     authorizeQueue(this.#options, context, 'read', name);
-    const starts = offsets.map((start) => {
+    // Each reset is a write to the coordinator, so a repeated partition gets only its last offset.
+    const latest = new Map(offsets.map((start) => [`${start.partition}/${start.topic}`, start]));
+    const starts = Array.from(latest.values(), (start) => {
       const partition = this.checkStart(context, start);
       if ('code' in partition) throw failureToError(partition);
       return { partition, offset: start.offset };

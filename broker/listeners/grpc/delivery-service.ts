@@ -38,11 +38,12 @@ export function registerDeliveryService(router: MethodRouter, { delivery }: Brok
   });
 }
 
-function decodeAcknowledgement({ type, ...rest }: wire.Acknowledgement): Acknowledgement {
+function decodeAcknowledgement(sent: wire.Acknowledgement): Acknowledgement {
+  const { type, firstOffset } = sent;
   if (type === 'unspecified')
     throw new HighwaterError(
       'INVALID_REQUEST',
-      `the acknowledgement of offset ${rest.firstOffset} has no type`,
+      `the acknowledgement of offset ${firstOffset} has no type`,
     );
-  return { ...rest, type };
+  return { ...sent, type };
 }

@@ -78,7 +78,7 @@ function decodeLevel(level: wire.ReadLevel): ReadLevel | undefined {
 
 function decodeQuery({ at, ...query }: wire.OffsetQuery): OffsetQuery {
   const target = at?.kind === 'timestamp' ? at.value : (at?.kind ?? 'latest');
-  return { ...query, target };
+  return { target, ...query };
 }
 
 /** On the wire, the batches of all partitions follow each other in one field. */

@@ -7,6 +7,7 @@
 import { MessageReader } from '../../../proto/kafka/bytes.ts';
 import {
   encodeResponse,
+  maxRequestElements,
   type RequestHeader,
   readRequest,
   readRequestHeader,
@@ -19,7 +20,7 @@ import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/ha
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
-import type { RequestContext } from '../../api/request.ts';
+import { itemsPerTurn, nextTurn, type RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import { encodeVersionFallback } from './api-versions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
@@ -72,19 +73,20 @@ export class Dispatcher {
 
   isPipelined(frame: Buffer): boolean {
     if (this.#peer.sasl.expectsBareFrame) return false;
-    const apiKey = new MessageReader(frame).int16();
-    return this.#options.router.find(apiKey)?.handler.isPipelined === true;
+    return this.#routeOf(frame)?.handler.isPipelined === true;
   }
 
   dispatch(frame: Buffer): DispatchedRequest {
-    const { base, perPartition } = limits.maxKafkaRequestElements;
     const { sasl } = this.#peer;
     if (sasl.expectsBareFrame)
       return { decodedBytes: 0, response: sasl.respond(frame).then(bareFrame) };
-    const reader = new MessageReader(frame, base + perPartition * this.#options.partitionCount());
+    const route = this.#routeOf(frame);
+    const reader = new MessageReader(
+      frame,
+      maxRequestElements(route?.api, this.#options.partitionCount()),
+    );
     const header = readRequestHeader(reader);
     const { apiKey, version, correlationId } = header;
-    const route = this.#options.router.find(apiKey);
     if (route === undefined || version < route.minVersion || version > route.maxVersion) {
       if (apiKey !== apiVersionsApi.key) throw unsupported(header, route);
       return { decodedBytes: 0, response: Promise.resolve(encodeVersionFallback(correlationId)) };
@@ -97,11 +99,17 @@ export class Dispatcher {
     beginActivity(`Kafka/${route.api.name}`);
     const request = readRequest(route.api, version, reader);
     const call = { route, header, request, refusal: reader.refusal };
-    const response = route.handler.isPipelined ? this.#runPipelined(call) : this.#runAlone(call);
+    const response = route.handler.isPipelined
+      ? this.#runPipelined(call)
+      : this.#runAlone(call, reader.elementCount > itemsPerTurn ? handleInTurns : handle);
     return {
       decodedBytes: bytesPerElement * reader.elementCount,
       response: response.then(responseEncoder(route.api, header)),
     };
+  }
+
+  #routeOf(frame: Buffer): Route | undefined {
+    return this.#options.router.find(new MessageReader(frame).int16());
   }
 
   /** The produce path. It creates no timer or signal, and nothing that retains the request. */
@@ -116,7 +124,7 @@ export class Dispatcher {
   }
 
   /** Responds by the deadline even if the handler does not, since it blocks the connection. */
-  #runAlone(call: Call): Promise<Response> {
+  #runAlone(call: Call, serve: typeof handle): Promise<Response> {
     const { clock } = this.#options;
     const { closed } = this.#peer;
     const abort = new AbortController();
@@ -133,7 +141,7 @@ export class Dispatcher {
           abort.signal.addEventListener('abort', () =>
             reject(HighwaterError.from(abort.signal.reason)),
           );
-          Promise.resolve(handle(call, context)).then(resolve, reject);
+          Promise.resolve(serve(call, context)).then(resolve, reject);
         });
       } catch (thrown) {
         return closed.aborted ? undefined : this.#fail(call, context, thrown);
@@ -204,6 +212,14 @@ function handle(
 ): Response | Promise<Response> {
   if (refusal !== undefined) throw refusal;
   return route.handler.handle(context, request);
+}
+
+/** Keeps the handler of a large request out of the ticks that decode it and encode its response. */
+async function handleInTurns(call: Call, context: KafkaContext): Promise<Response> {
+  await nextTurn(context);
+  const response = await handle(call, context);
+  await nextTurn(context);
+  return response;
 }
 
 function bareFrame(message: Buffer): Uint8Array[] {

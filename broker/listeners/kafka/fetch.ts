@@ -164,8 +164,8 @@ function partitionResponse(
   if (failure !== undefined && data.batchBytes === 0) {
     const { errorCode } = lookupError(fetchError, failure, read.topicId !== noTopicId);
     return {
-      ...failedPartition(partition, errorCode),
       currentLeader: hints.add(errorCode, failure),
+      ...failedPartition(partition, errorCode),
     };
   }
   return {

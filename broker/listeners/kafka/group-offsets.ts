@@ -135,7 +135,6 @@ export async function commitTopics(
 function toGroupOffset(topic: TopicRef, partition: CommitPartition): GroupOffset {
   const { partitionIndex, committedOffset, committedLeaderEpoch, committedMetadata } = partition;
   return {
-    ...toPartitionRef(topic, partitionIndex),
     position: {
       offset: offset(Math.max(0, committedOffset)),
       leaderEpoch: leaderEpoch(Math.max(0, committedLeaderEpoch)),
@@ -143,6 +142,7 @@ function toGroupOffset(topic: TopicRef, partition: CommitPartition): GroupOffset
     metadata: committedMetadata ?? '',
     // Clients read a negative offset as "none", and kafkajs resets a group by committing one.
     isRemoval: committedOffset < 0,
+    ...toPartitionRef(topic, partitionIndex),
   };
 }
 

@@ -1,5 +1,5 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { RequestContext } from '../../api/request.ts';
+import { nextTurn, type RequestContext } from '../../api/request.ts';
 
 const keysPerSlice = 64;
 
@@ -20,7 +20,7 @@ export async function servePerKey<Result, Key = string>(
     context.signal.throwIfAborted();
     const slice = distinct.slice(results.length, results.length + keysPerSlice);
     const pending = slice.map(async (key) => {
-      if (distinct.length > 1) await new Promise<void>((resolve) => context.soon(resolve));
+      if (distinct.length > 1) await nextTurn(context);
       return serve(key).catch((caught: unknown) => fail(key, HighwaterError.from(caught)));
     });
     results.push(...(await Promise.all(pending)));

@@ -19,6 +19,7 @@ export const createTopicsApi = defineApi({
   key: 19,
   versions: [2, 7],
   flexibleFrom: 5,
+  isBulk: true,
   request: {
     topics: array({
       name: string,
@@ -252,6 +253,7 @@ export const alterPartitionReassignmentsApi = defineApi({
   key: 45,
   versions: [0, 1],
   flexibleFrom: 0,
+  isBulk: true,
   request: {
     timeoutMs: int32.default(60_000),
     allowReplicationFactorChange: bool.since(1).default(true),

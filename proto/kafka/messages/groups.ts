@@ -19,6 +19,7 @@ export const findCoordinatorApi = defineApi({
   key: 10,
   versions: [0, 6],
   flexibleFrom: 3,
+  isBulk: true,
   request: {
     key: string.until(3),
     keyType: int8.since(1),
@@ -226,6 +227,7 @@ export const describeGroupsApi = defineApi({
   key: 15,
   versions: [0, 6],
   flexibleFrom: 5,
+  isBulk: true,
   request: { groups: array(string), includeAuthorizedOperations: bool.since(3) },
   response: {
     throttleTimeMs: int32.since(1),
@@ -326,6 +328,7 @@ export const consumerGroupDescribeApi = defineApi({
   key: 69,
   versions: [0, 1],
   flexibleFrom: 0,
+  isBulk: true,
   request: { groupIds: array(string), includeAuthorizedOperations: bool },
   response: {
     throttleTimeMs: int32,

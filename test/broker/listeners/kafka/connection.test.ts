@@ -224,8 +224,8 @@ describe('a Kafka connection with bad input', () => {
           topics: [{ topic: 't', partitions: Array.from({ length }, () => 0) }],
         }),
       );
-    await list(limits.maxKafkaRequestElements.base + 1);
-    await expect(list(2 * limits.maxKafkaRequestElements.base)).rejects.toMatchObject({
+    expect((await list(limits.maxKafkaRequestElements.base + 1)).results).toHaveLength(1);
+    await expect(list(3 * limits.maxKafkaRequestElements.base)).rejects.toMatchObject({
       code: 'CONNECTION_LOST',
     });
   });
