@@ -15,10 +15,14 @@ export const schemaFiles: readonly string[] = readdirSync(schema, {
   .filter((name) => name.startsWith('highwater') && name.endsWith('.proto'))
   .toSorted();
 
-const root = new protobuf.Root();
-root.resolvePath = (_origin, target) => join(schema, target);
-root.loadSync([...schemaFiles], { keepCase: true });
-root.resolveAll();
+export function loadSchema(options: protobuf.IParseOptions): protobuf.Root {
+  const loaded = new protobuf.Root();
+  loaded.resolvePath = (_origin, target) => join(schema, target);
+  loaded.loadSync([...schemaFiles], options).resolveAll();
+  return loaded;
+}
+
+const root = loadSchema({ keepCase: true });
 
 const numbers = [0, 1, 2, 127, 128, 300, 65_535, 2 ** 31 - 1, 2 ** 32 - 1];
 const longs = [...numbers, 2 ** 40, 2 ** 53 - 2, 2 ** 53 - 1];
