@@ -80,3 +80,18 @@ export async function nextTurn(context: RequestContext): Promise<void> {
   await yieldToEventLoop(context);
   context.signal.throwIfAborted();
 }
+
+/** Serves the items of a request, `itemsPerTurn` at a time. The first ones start synchronously. */
+export async function mapInTurns<Item, Result>(
+  context: RequestContext,
+  items: readonly Item[],
+  serve: (item: Item) => Promise<Result>,
+): Promise<Result[]> {
+  const results: Result[] = [];
+  while (results.length < items.length) {
+    if (results.length > 0) await nextTurn(context);
+    const slice = items.slice(results.length, results.length + itemsPerTurn);
+    results.push(...(await Promise.all(slice.map(serve))));
+  }
+  return results;
+}

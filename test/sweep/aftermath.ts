@@ -24,7 +24,10 @@ export async function takeInventory(client: Client) {
   const records = new Map<string, number>();
   for (const topic of uploadedTopics) records.set(topic, await countRecords(client, topic));
   // A backup leaves out internal topics, and those that are themselves being restored.
-  const topics = (await admin.listTopics()).filter(({ name, config }) => !isReservedTopicName(name) && !isRestoring({ guardLock: String(config['guard.lock']) }));
+  const topics = (await admin.listTopics()).filter(
+    ({ name, config }) =>
+      !isReservedTopicName(name) && !isRestoring({ guardLock: String(config['guard.lock']) }),
+  );
   return {
     topics: topics.map(({ name }) => name).toSorted(),
     users: await admin.users.list(),

@@ -9,7 +9,7 @@ import { FairSemaphore, Semaphore } from '../../../proto/runtime/concurrency.ts'
 import type { Partition } from '../../replication/partition.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { checkLeaderEpoch, highWatermarkUnknown, withLeaderHint } from '../hosted-partitions.ts';
-import { itemsPerTurn, nextTurn, type RequestContext } from '../request.ts';
+import { mapInTurns, type RequestContext } from '../request.ts';
 import type { FetchApiOptions } from './fetch-api.ts';
 import type { PendingProof } from './leadership-prover.ts';
 import { type OffsetAndEpoch, type ReadLevel, requiresLeader } from './partition-reader.ts';
@@ -111,13 +111,7 @@ export class OffsetsApi {
       : undefined;
     listenForAbort(context.signal, cancel);
     try {
-      const results: OffsetResult[] = [];
-      while (results.length < queries.length) {
-        if (results.length > 0) await nextTurn(context);
-        const slice = queries.slice(results.length, results.length + itemsPerTurn);
-        results.push(...(await Promise.all(slice.map((query) => this.#resolve(query, lookup)))));
-      }
-      return results;
+      return await mapInTurns(context, queries, (query) => this.#resolve(query, lookup));
     } finally {
       timer?.cancel();
       context.signal.removeEventListener('abort', cancel);

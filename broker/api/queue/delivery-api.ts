@@ -27,7 +27,7 @@ import { ShareLeader } from '../../queue/share-leader.ts';
 import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
-import { bareResultBytes, type RequestContext } from '../request.ts';
+import { bareResultBytes, mapInTurns, type RequestContext } from '../request.ts';
 import { authorizeTransaction } from '../transaction/transaction-api.ts';
 import {
   DelayedReceive,
@@ -130,7 +130,8 @@ export class DeliveryApi {
 
   /**
    * Resolves once the result is replicated, with one entry per partition. Outside a transaction it takes
-   * effect synchronously, so a receive that starts in the same tick shares its state write.
+   * effect synchronously, so a receive that starts in the same tick shares its state write. Only a
+   * request with thousands of partitions takes several turns.
    */
   async acknowledge(
     context: RequestContext,
@@ -142,14 +143,14 @@ export class DeliveryApi {
       authorizeTransaction(this.#options, context, 'write', transaction.transactionalId);
     checkOffsetTotal(request);
     const queue = known ?? (await findQueue(this.#options, context, request.queue));
-    const results = request.partitions.map(async (partition) => {
+    const partitions = await mapInTurns(context, request.partitions, async (partition) => {
       const leader = this.#open(queue, partition, context);
       if (!(leader instanceof ShareLeader)) return { failure: leader, refused: [] };
       return this.#acknowledge(leader, request, partition.acknowledgements).catch(
         (caught: unknown) => ({ failure: errorToFailure(caught), refused: [] }),
       );
     });
-    return { partitions: await Promise.all(results), lockMs: queue.settings.lockMs };
+    return { partitions, lockMs: queue.settings.lockMs };
   }
 
   /** Ends a worker's waiting receives, and releases everything that it holds on this broker. */
