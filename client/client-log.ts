@@ -52,14 +52,14 @@ export class ClientLog {
     this.#runtime.warn?.(message, typeof detail === 'string' ? { code, detail } : { code });
   }
 
-  /** Warns at most once a minute for each combination of code, `group` and `topic`. */
+  /** Warns at most once a minute for each combination of code, `group`, `topic` and `schedule`. */
   warnPeriodically(code: WarningCode, message: string, fields: LogFields): void {
     const nowMs = this.#runtime.clock.now();
     for (const [key, warnedMs] of this.#warnedMs) {
       if (nowMs - warnedMs < repeatMs) break;
       this.#warnedMs.delete(key);
     }
-    const key = JSON.stringify([code, fields['group'], fields['topic']]);
+    const key = JSON.stringify([code, fields['group'], fields['topic'], fields['schedule']]);
     if (this.#warnedMs.has(key)) return;
     this.#warnedMs.set(key, nowMs);
     this.warn(code, message, fields);

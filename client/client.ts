@@ -37,6 +37,8 @@ import { QueueWorker, type QueueWorkerOptions } from './queue/queue-worker.ts';
 import { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
 import { Reader } from './reader/reader.ts';
 import type { ReaderOptions } from './reader/reader-options.ts';
+import { Schedule } from './schedule/schedule.ts';
+import { type ScheduleOptions, scheduleSettings } from './schedule/schedule-options.ts';
 import { Session } from './session.ts';
 import { type ClientStats, createCounters } from './stats.ts';
 import type { RecordOf, Topic } from './typed/topic.ts';
@@ -229,6 +231,26 @@ export class Client implements AsyncDisposable {
     );
   }
 
+  /**
+   * Produces a record at each tick of a cron expression. Call it in every instance of the application:
+   * each tick is produced once. It resolves when this instance is active or standing by.
+   *
+   * @example
+   * await hw.schedule('digest', { cron: '0 7 * * *', timeZone: 'Europe/Berlin', topic: 'emails', value: 'digest' });
+   */
+  async schedule<T extends string | Topic = string>(
+    name: string,
+    options: ScheduleOptions<T>,
+  ): Promise<Schedule> {
+    const settings = await scheduleSettings<T>(name, options, this.#context.runtime.clock.wall());
+    this.#checkOpen();
+    const schedule = this.#track(
+      (onClosed) => new Schedule(this.#context, this.#lockManager, settings, onClosed),
+    );
+    await schedule.start(this.admin);
+    return schedule;
+  }
+
   /** Creates a reader, which reads a topic without a consumer group. */
   reader<T extends string | Topic = string>(options: ReaderOptions<T>): Reader<RecordOf<T>> {
     this.#checkOpen();
@@ -274,7 +296,7 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Closes the client's consumers, queue workers, producers, readers, locks and connections. It
+   * Closes the client's consumers, queue workers, schedules, producers, readers, locks and connections. It
    * resolves within `timeoutMs`, even during an outage. Running handlers get four fifths of that time,
    * and pending sends most of the rest.
    *
@@ -295,7 +317,10 @@ export class Client implements AsyncDisposable {
   async #close(): Promise<void> {
     // Consumers and workers close first: their handlers may still use or create producers and readers.
     const consumers = [...this.#resources].filter(
-      (resource) => resource instanceof Consumer || resource instanceof QueueWorker,
+      (resource) =>
+        resource instanceof Consumer ||
+        resource instanceof QueueWorker ||
+        resource instanceof Schedule,
     );
     const stages = this.#closeStages;
     await stages.run('handlers', consumers);

@@ -170,6 +170,8 @@ export type { RedriveOptions, RedriveResult } from './queue/redrive.ts';
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { Isolation, ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
+export type { Schedule } from './schedule/schedule.ts';
+export type { ScheduleOptions } from './schedule/schedule-options.ts';
 export { Session } from './session.ts';
 export type {
   ClientCounters,

@@ -16,6 +16,7 @@ it.each([
       '1 pen, 2 ink, 3 pad, 4 cup, 5 tea',
     ],
   ],
+  ['schedule.ts', ['report at +0 s', 'report at +1 s', 'report at +2 s']],
   ['transactions.ts', ['aborted: Error: insufficient funds', 'alice paid 10', 'bob paid 3']],
   [
     'job-queue.ts',

@@ -37,6 +37,7 @@ import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
 import type * as Workers from '../sim/scenarios/queue-workers.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
+import type * as Schedules from '../sim/scenarios/schedule-faults.ts';
 import type * as StateQuotas from '../sim/scenarios/state-quotas.ts';
 import type * as Unreadable from '../sim/scenarios/unreadable-state.ts';
 import { importMutant } from './mutants.ts';
@@ -244,6 +245,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectSlowestQueueHolds(),
     (module) => module.expectLongDelayIsRefusedAlone(),
     (module) => module.expectCompactionWaits(),
+    (module) => module.expectReceiveSkipsUnreadableJob(),
   ]),
   {
     name: 'group-migration',
@@ -318,6 +320,13 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectUnreadableRefused(),
     (module) => module.expectJobSurvivesRepair('block'),
   ]),
+  {
+    name: 'schedule-faults',
+    areas: ['schedule'],
+    load: loader<typeof Schedules>('test/sim/scenarios/schedule-faults.ts', (module, seed) =>
+      module.simulateScheduleFaults(seed),
+    ),
+  },
   {
     name: 'lock-contention',
     areas: ['lock'],

@@ -23,6 +23,7 @@ import { raftStoreMutants } from './patches/raft-store.ts';
 import { readinessMutants } from './patches/readiness.ts';
 import { repairMutants } from './patches/repair.ts';
 import { replicationMutants } from './patches/replication.ts';
+import { scheduleMutants } from './patches/schedule.ts';
 import { stateMutants } from './patches/state.ts';
 import { storageMutants } from './patches/storage.ts';
 import { tieringMutants } from './patches/tiering.ts';
@@ -50,6 +51,7 @@ export const mutants: readonly Mutant[] = [
   ...formatMutants,
   ...queueMutants,
   ...queueStorageMutants,
+  ...scheduleMutants,
   ...producerMutants,
   ...storageMutants,
   ...tieringMutants,

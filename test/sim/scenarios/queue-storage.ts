@@ -74,6 +74,40 @@ export async function expectLocalJobsRunInOutage(respondsAfterMs: number): Promi
   deepStrictEqual(done, ['local', 'remote']);
 }
 
+/** The bucket begins to hang unnoticed, and one receive reserves a job there together with a local one. */
+export async function expectReceiveSkipsUnreadableJob(): Promise<void> {
+  const { time, cluster, client, admin, run, done, replicas, after, send, until } =
+    await startJobs(tiered);
+  // The leader reads its oldest job to report its age, and would then have it cached.
+  for (const [value, delayMs] of [
+    ['oldest', 600_000],
+    ['remote', 0],
+  ] as const) {
+    await send(value, { deliverAt: after(delayMs) });
+    await until('the job leaves the disks', () =>
+      replicas().every((each) => each.localStartOffset === each.logEndOffset),
+    );
+  }
+  const hang = {
+    appliedAfterMs: undefined,
+    respondsAfterMs: 8_000,
+    failure: 'unavailable',
+  } as const;
+  const lastObject = [...cluster.bucket.objects.keys()].findLast((key) => key.endsWith('.log'));
+  cluster.bucket.behavior = ({ kind, key }) =>
+    key === lastObject || (kind === 'put' && key.endsWith('.log')) ? hang : promptResponse;
+  await run(admin.electLeader(jobs, { leader: 1 }));
+  await send('local');
+  await time.advance(2_500);
+  void client
+    .queue('mail')
+    .run((job) => void done.push(`${job.text()} ${job.attempt}`), { concurrency: 4 });
+  await until('the local job runs (L12)', () => done.length > 0, 3_000);
+  cluster.bucket.behavior = () => promptResponse;
+  await until('the other job runs after the outage (S32)', () => done.length > 1, 30_000);
+  deepStrictEqual(done, ['local 1', 'remote 1']);
+}
+
 export async function expectRecreatedTopicIsReadInFull(): Promise<void> {
   const { admin, run, done, send, work, until } = await startJobs({}, { from: 'latest' });
   await run(admin.deleteTopic('jobs'));

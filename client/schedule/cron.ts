@@ -1,0 +1,38 @@
+/** Parses cron expressions with `croner`, which is loaded on first use to keep the client's import fast. */
+import { formatValue, invalidRequest } from '../validation.ts';
+import type { NextTick } from './core/ticks.ts';
+
+const expected =
+  'expected five fields (minute, hour, day of month, month, day of week) such as "30 2 * * MON-FRI", six with seconds first, or @hourly, @daily, @weekly, @monthly or @yearly';
+
+/** Throws INVALID_REQUEST unless the expression has a tick after `nowMs`. */
+export async function parseCron(cron: string, timeZone: string, nowMs: number): Promise<NextTick> {
+  if (!isTimeZone(timeZone))
+    throw invalidRequest(
+      `timeZone ${formatValue(timeZone)}: expected an IANA name such as "Europe/Berlin" or "UTC"`,
+    );
+  const invalid = (reason: string) => invalidRequest(`cron ${formatValue(cron)}: ${reason}`);
+  // Croner would also accept a date, or a seventh field for the year.
+  if (typeof cron !== 'string' || !/^(@\w+|[^\s:]+(\s+[^\s:]+){4,5})$/.test(cron.trim()))
+    throw invalid(expected);
+  const { Cron } = await import('croner');
+  try {
+    const times = new Cron(cron.trim(), { timezone: timeZone, fixedTimeRule: 'no-wildcard' });
+    const next: NextTick = (afterMs) => times.nextRun(new Date(afterMs))?.getTime() ?? Infinity;
+    if (next(nowMs) < Infinity) return next;
+  } catch (caught) {
+    throw invalid(`${expected} (${String(caught).replace(/^.*CronPattern: /, '')})`);
+  }
+  throw invalid('it matches no date; expected a day that its month has');
+}
+
+function isTimeZone(timeZone: string): boolean {
+  try {
+    return (
+      typeof timeZone === 'string' &&
+      new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone !== ''
+    );
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,102 @@
+/** The options of a schedule, and their validation. */
+import type { Duration } from '../../proto/model/units.ts';
+import { copyRecord, findRecordError, type ProducerRecord } from '../producer/producer-record.ts';
+import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
+import {
+  formatValue,
+  invalidRequest,
+  rejectUnknownOptions,
+  toMs,
+  validateOptions,
+} from '../validation.ts';
+import type { NextTick } from './core/ticks.ts';
+import { parseCron } from './cron.ts';
+
+/** Options for {@link Client.schedule}: the record to produce, and when. */
+export type ScheduleOptions<T extends string | Topic = string> = RecordFor<T> & {
+  /** Five fields such as `30 2 * * MON-FRI`, six with seconds first, or a name such as `@daily`. */
+  readonly cron: string;
+  /**
+   * The IANA time zone of the expression.
+   * @defaultValue 'UTC'
+   */
+  readonly timeZone?: string;
+  /**
+   * Missed ticks are produced late, unless they are older than this. The latest one always is.
+   * @defaultValue one hour
+   */
+  readonly catchUpMs?: Duration;
+  /**
+   * How long the others wait for an active instance that has crashed or is paused.
+   * @defaultValue 10000
+   */
+  readonly ttlMs?: Duration;
+  /**
+   * The compacted topic that stores the schedule's progress. It is created if it is missing.
+   * @defaultValue 'highwater.schedules'
+   */
+  readonly stateTopic?: string;
+};
+
+export interface ScheduleSettings {
+  readonly name: string;
+  /** The name of the schedule's lock, and its transactional ID. */
+  readonly id: string;
+  readonly next: NextTick;
+  readonly record: ProducerRecord;
+  readonly catchUpMs: number;
+  readonly ttlMs: number;
+  readonly stateTopic: string;
+}
+
+const optionNames = {
+  cron: true,
+  timeZone: true,
+  topic: true,
+  value: true,
+  key: true,
+  headers: true,
+  partition: true,
+  catchUpMs: true,
+  ttlMs: true,
+  stateTopic: true,
+};
+
+export async function scheduleSettings<T extends string | Topic>(
+  name: string,
+  options: ScheduleOptions<T>,
+  nowMs: number,
+): Promise<ScheduleSettings> {
+  if (typeof name !== 'string' || !/^[!-~]{1,200}$/.test(name))
+    throw invalidRequest(
+      `schedule name ${formatValue(name)}: expected 1 to 200 printable ASCII characters without spaces`,
+    );
+  rejectUnknownOptions<object>(validateOptions(options, 'schedule'), optionNames, 'schedule');
+  const {
+    cron,
+    timeZone = 'UTC',
+    catchUpMs: catchUp = '1h',
+    ttlMs = '10s',
+    stateTopic = 'highwater.schedules',
+    ...rest
+  } = options;
+  const catchUpMs = toMs(catchUp, 'catchUpMs');
+  if (typeof catchUpMs !== 'number' || !(catchUpMs >= 0))
+    throw invalidRequest(`catchUpMs ${formatValue(catchUp)}: expected a duration from 0`);
+  const record = encodeRecord({ ...rest, topic: options.topic });
+  const error = findRecordError(record);
+  if (error !== undefined) throw error;
+  if (typeof stateTopic !== 'string' || stateTopic === record.topic)
+    throw invalidRequest(
+      `stateTopic ${formatValue(stateTopic)}: expected the name of a topic other than the schedule's own`,
+    );
+  return {
+    name,
+    id: `${name}.schedule`,
+    record: copyRecord(record),
+    catchUpMs,
+    ttlMs: toMs(ttlMs, 'ttlMs'),
+    stateTopic,
+    next: await parseCron(cron, timeZone, nowMs),
+  };
+}

@@ -1,0 +1,171 @@
+/** One instance of a schedule: it waits for the lock, produces ticks while it has it, and starts over after an error. */
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { readTopicSettings } from '../../proto/model/topic-settings.ts';
+import { Backoff } from '../../proto/runtime/backoff.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
+import type { Admin } from '../admin/admin.ts';
+import type { ClientContext } from '../client-context.ts';
+import { describeCause } from '../client-log.ts';
+import { CloseDeadline, type CloseOptions } from '../closing.ts';
+import { isDenial } from '../errors.ts';
+import type { Lock } from '../lock/lock.ts';
+import type { LockManager } from '../lock/lock-manager.ts';
+import { awaitTopic } from '../metadata/topic-lookup.ts';
+import type { ScheduleSettings } from './schedule-options.ts';
+import { TickWriter } from './tick-writer.ts';
+
+const closeTimeoutMs = 5_000;
+/** A sleeping holder notices a lost lock or a jump of the wall clock within this time. */
+const maxSleepMs = 1_000;
+/** Small segments, because each takeover reads all that is not compacted. */
+const stateTopicConfig = { 'cleanup.policy': 'compact', 'segment.bytes': 1024 * 1024 } as const;
+
+/** This process's part in a schedule, from {@link Client.schedule}. It retries every failure until it is closed. */
+export class Schedule implements AsyncDisposable {
+  /** The name of the schedule. */
+  readonly name: string;
+  readonly #context: ClientContext;
+  readonly #locks: LockManager;
+  readonly #settings: ScheduleSettings;
+  readonly #onClosed: () => void;
+  readonly #stop = new AbortController();
+  readonly #backoff = new Backoff({ minMs: 100, maxMs: 10_000 });
+  readonly #closeDeadline: CloseDeadline;
+  #writer: TickWriter | undefined;
+  #running = Promise.resolve();
+  #closing: Promise<void> | undefined;
+
+  /** @internal */
+  constructor(
+    context: ClientContext,
+    locks: LockManager,
+    settings: ScheduleSettings,
+    onClosed: () => void,
+  ) {
+    this.name = settings.name;
+    this.#context = context;
+    this.#locks = locks;
+    this.#settings = settings;
+    this.#onClosed = onClosed;
+    this.#closeDeadline = new CloseDeadline(context.runtime.clock, closeTimeoutMs);
+  }
+
+  /** Whether this instance is the one that produces the ticks. */
+  get isActive(): boolean {
+    return this.#writer?.isHeld === true;
+  }
+
+  /** The next time that matches this instance's expression. */
+  get nextTick(): Date {
+    return new Date(this.#settings.next(this.#context.runtime.clock.wall()));
+  }
+
+  /**
+   * Makes the first attempt to become active, so that a missing topic or permission fails the caller.
+   * @internal
+   */
+  async start(admin: Admin): Promise<void> {
+    const { id, ttlMs } = this.#settings;
+    try {
+      await this.#prepareTopics(admin);
+      const lock = await this.#locks.tryAcquire(id, { ttlMs, signal: this.#stop.signal });
+      if (lock !== undefined)
+        await this.#takeOver(lock).catch((caught: unknown) => {
+          if (isDenial(HighwaterError.from(caught))) throw caught;
+          return this.#stepDown();
+        });
+    } catch (caught) {
+      await this.close();
+      throw caught;
+    }
+    this.#running = this.#run();
+  }
+
+  /** Stops this instance, after up to five seconds for a tick that it is writing. Another one takes over at once. */
+  close(options: CloseOptions = {}): Promise<void> {
+    this.#closeDeadline.limit(options);
+    this.#closing ??= this.#close();
+    return this.#closing;
+  }
+
+  /** Calls {@link close}, for `await using`. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.close();
+  }
+
+  async #close(): Promise<void> {
+    this.#stop.abort();
+    await this.#closeDeadline.wait(this.#running);
+    await this.#closeDeadline.wait(this.#stepDown());
+    this.#onClosed();
+  }
+
+  async #prepareTopics(admin: Admin): Promise<void> {
+    const { record, stateTopic: name } = this.#settings;
+    const { signal } = this.#stop;
+    const find = () => this.#context.metadata.view.topicsByName.get(name);
+    await awaitTopic(this.#context, record.topic, { signal });
+    if (find() === undefined)
+      await admin.createTopic(
+        { name, partitions: 1, config: stateTopicConfig, ifNotExists: true },
+        { signal },
+      );
+    await awaitTopic(this.#context, name, { signal });
+    const state = find();
+    if (state !== undefined && readTopicSettings(state.config, state.defaults).deletes)
+      throw new HighwaterError(
+        'INVALID_CONFIG',
+        `retention would delete the progress of schedules from topic "${name}"; set its cleanup.policy to compact, or choose another stateTopic`,
+      );
+  }
+
+  async #run(): Promise<void> {
+    const { id, ttlMs } = this.#settings;
+    const { signal } = this.#stop;
+    while (!signal.aborted) {
+      try {
+        await this.#produce(
+          this.#writer ?? (await this.#takeOver(await this.#locks.acquire(id, { ttlMs, signal }))),
+        );
+      } catch (caught) {
+        if (!signal.aborted) this.#report(HighwaterError.from(caught));
+      }
+      await this.#stepDown();
+      await sleep(this.#context.runtime.clock, this.#backoff.nextDelayMs(), signal).catch(
+        () => undefined,
+      );
+    }
+  }
+
+  async #takeOver(lock: Lock): Promise<TickWriter> {
+    const writer = new TickWriter(this.#context, this.#settings, lock);
+    this.#writer = writer;
+    await writer.takeOver(this.#stop.signal);
+    this.#context.log.info('This instance now runs a schedule', { schedule: this.name });
+    return writer;
+  }
+
+  async #produce(writer: TickWriter): Promise<void> {
+    const { clock } = this.#context.runtime;
+    while (writer.isHeld) {
+      if (await writer.produceDue()) this.#backoff.reset();
+      const waitMs = Math.max(1, Math.ceil(writer.nextMs - clock.wall()));
+      await sleep(clock, Math.min(waitMs, maxSleepMs), this.#stop.signal);
+    }
+  }
+
+  async #stepDown(): Promise<void> {
+    const writer = this.#writer;
+    this.#writer = undefined;
+    await writer?.close();
+  }
+
+  #report(err: HighwaterError): void {
+    const { log } = this.#context;
+    const fields = { schedule: this.name, err };
+    if (err.code === 'LOCK_LOST' || err.code === 'PRODUCER_FENCED')
+      return log.info('Another instance has taken over a schedule', fields);
+    const message = `Schedule "${this.name}" cannot produce its ticks, and keeps trying: ${describeCause(err)}`;
+    log.warnPeriodically('HIGHWATER_SCHEDULE_FAILING', message, fields);
+  }
+}

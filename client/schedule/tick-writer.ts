@@ -1,0 +1,144 @@
+/**
+ * Writes a schedule's ticks during one grant of its lock. A tick and the position after it share a
+ * transaction, so the stored position says exactly which ticks exist (S83). After any error the
+ * position in memory is in doubt, and the writer must be closed.
+ */
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { ClientContext } from '../client-context.ts';
+import type { Lock } from '../lock/lock.ts';
+import { Producer } from '../producer/producer.ts';
+import { headerPairs, type ProducerRecord } from '../producer/producer-record.ts';
+import { Reader } from '../reader/reader.ts';
+import { planTicks, resume, type SchedulePosition } from './core/ticks.ts';
+import type { ScheduleSettings } from './schedule-options.ts';
+
+/** If every instance dies during a tick, readers of its topic wait this long. */
+const transactionTimeoutMs = 10_000;
+
+export class TickWriter {
+  readonly #context: ClientContext;
+  readonly #settings: ScheduleSettings;
+  readonly #lock: Lock;
+  readonly #producer: Producer;
+  #position: SchedulePosition = { afterMs: Infinity, nextMs: Infinity };
+
+  constructor(context: ClientContext, settings: ScheduleSettings, lock: Lock) {
+    this.#context = context;
+    this.#settings = settings;
+    this.#lock = lock;
+    const options = {
+      transactionalId: settings.id,
+      transactionTimeoutMs,
+      deliveryTimeoutMs: transactionTimeoutMs,
+    };
+    this.#producer = new Producer(context, options, () => undefined, context.runtime.tracing);
+  }
+
+  get isHeld(): boolean {
+    return this.#lock.isHeld;
+  }
+
+  /** When the next tick is due. */
+  get nextMs(): number {
+    return this.#position.nextMs;
+  }
+
+  /** Shuts out earlier holders, and continues from their position. */
+  async takeOver(signal: AbortSignal): Promise<void> {
+    const { stateTopic, next } = this.#settings;
+    // Taking the transactional ID ends a predecessor's open transaction, for which `fence` would wait.
+    await this.#producer.transaction(() => undefined);
+    await this.#lock.fence(stateTopic, { signal });
+    const stored = await this.#readPosition(signal);
+    await this.#commit([], resume(stored, next, this.#wallMs()));
+    // An empty topic needs no permission to read. Find a missing one now, not at the first failover.
+    if (stored === undefined) await this.#readPosition(signal);
+  }
+
+  /** Produces some of the ticks that are due, and returns whether there were any. */
+  async produceDue(): Promise<boolean> {
+    const { name, next, catchUpMs } = this.#settings;
+    const { nextMs } = this.#position;
+    const { ticks, position } = planTicks(this.#position, next, {
+      nowMs: this.#wallMs(),
+      catchUpMs,
+    });
+    const [firstMs] = ticks;
+    if (firstMs === undefined) return false;
+    await this.#commit(ticks, position);
+    if (firstMs > nextMs)
+      this.#context.log.warn(
+        'HIGHWATER_SCHEDULE_TICKS_SKIPPED',
+        `Schedule "${name}" skipped from ${formatTime(nextMs)} to ${formatTime(firstMs)}, because those ticks were more than catchUpMs (${catchUpMs}) late.`,
+        { schedule: name },
+      );
+    return true;
+  }
+
+  /** Fails a running transaction, and passes the lock on. */
+  async close(): Promise<void> {
+    await this.#producer.close({ timeoutMs: 0 });
+    await this.#lock.release();
+  }
+
+  async #readPosition(signal: AbortSignal): Promise<SchedulePosition | undefined> {
+    const { name, stateTopic: topic } = this.#settings;
+    const reader = new Reader(
+      this.#context,
+      { topic, partition: 0, from: 'earliest', follow: false, level: 'linearizable', signal },
+      () => undefined,
+    );
+    let text: string | undefined;
+    for await (const { key, value } of reader)
+      if (key?.toString() === name) text = value?.toString();
+    signal.throwIfAborted();
+    if (text === undefined) return undefined;
+    const position = parsePosition(text);
+    if (position !== undefined) return position;
+    throw new HighwaterError(
+      'INVALID_RECORD',
+      `the record with key "${name}" in topic "${topic}" is not a schedule's position; write a tombstone to start afresh`,
+    );
+  }
+
+  async #commit(ticks: readonly number[], position: SchedulePosition): Promise<void> {
+    const { name, stateTopic } = this.#settings;
+    const state = { topic: stateTopic, partition: 0, key: name, value: JSON.stringify(position) };
+    const jobs = ticks.map((tickMs) => this.#jobAt(tickMs));
+    await this.#producer.transaction((transaction) =>
+      transaction.sendBatch([...jobs, state], { guard: this.#lock }),
+    );
+    this.#position = position;
+  }
+
+  #jobAt(tickMs: number): ProducerRecord {
+    const { name, record } = this.#settings;
+    return {
+      ...record,
+      headers: [
+        ['highwater.schedule.name', name],
+        ['highwater.schedule.time', formatTime(tickMs)],
+        ...headerPairs(record.headers ?? []),
+      ],
+    };
+  }
+
+  #wallMs(): number {
+    return Math.floor(this.#context.runtime.clock.wall());
+  }
+}
+
+function parsePosition(text: string): SchedulePosition | undefined {
+  try {
+    const { afterMs, nextMs } = JSON.parse(text) as SchedulePosition;
+    return Number.isSafeInteger(afterMs) && Number.isSafeInteger(nextMs)
+      ? { afterMs, nextMs }
+      : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function formatTime(ms: number): string {
+  return new Date(ms).toISOString();
+}

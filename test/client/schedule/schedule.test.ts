@@ -1,0 +1,125 @@
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { openClient } from '../../../client/client.ts';
+import { codecs, defineTopic } from '../../../client/index.ts';
+import { password, startLoginNode } from '../../broker/security/login/login-node.ts';
+import { simulateScheduleFaults } from '../../sim/scenarios/schedule-faults.ts';
+import { startCluster } from '../../sim/scenarios/setup.ts';
+import { acl } from '../../support/acls.ts';
+import { auditTicks, everySecond } from '../../support/schedule-ticks.ts';
+import { readAll } from '../support/records.ts';
+
+async function start() {
+  const {
+    world: { time },
+    cluster,
+  } = await startCluster(['broker,controller'], 2_000);
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
+  const warnings: string[] = [];
+  const logger = {
+    debug() {},
+    info() {},
+    warn: (_: object, message: string) => void warnings.push(message),
+  };
+  const hw = await run(
+    openClient(cluster.clientRuntime('app'), { brokers: cluster.addresses, logger }),
+  );
+  for (const name of ['ticks', 'other']) await run(hw.admin.createTopic({ name, partitions: 1 }));
+  const read = (topic: string) => run(readAll(hw, { topic, from: 'earliest', follow: false }));
+  return { time, cluster, hw, run, read, warnings };
+}
+
+describe('a schedule', () => {
+  it.for([1, 2, 3])(
+    'produces each tick once through kills and pauses, with seed %d',
+    { tags: 'slow' },
+    (seed) => simulateScheduleFaults(seed),
+  );
+
+  it('catches up after all its instances were stopped, beside another schedule', async () => {
+    const { time, hw, run, read, warnings } = await start();
+    const topic = defineTopic({ name: 'other', value: codecs.json<{ n: number }>() });
+    const first = await run(hw.schedule('beat', everySecond));
+    await run(first.close());
+    await run(
+      hw.schedule('typed', { cron: everySecond.cron, topic, value: { n: 1 }, headers: { a: 'b' } }),
+    );
+    await time.advance(3_000);
+    expect(await read('ticks')).toEqual([]);
+    await run(hw.schedule('beat', everySecond));
+    await time.advance(100);
+    expect((await run(auditTicks(hw))).length).toBeGreaterThanOrEqual(3);
+    const [record] = await read('other');
+    expect([record?.json(), String(record?.header('a')), warnings]).toEqual([{ n: 1 }, 'b', []]);
+  });
+
+  it('warns while its ticks are refused, and of those that it then skips', async () => {
+    const { time, hw, run, read, warnings } = await start();
+    await run(hw.admin.alterTopic('ticks', { 'max.message.bytes': 70 }));
+    await run(hw.schedule('beat', { ...everySecond, catchUpMs: 0 }));
+    await time.advance(3_000);
+    await run(hw.admin.alterTopic('ticks', { 'max.message.bytes': 7_000 }));
+    await time.advance(4_000);
+    expect(warnings).toEqual([
+      expect.stringMatching(/"beat" cannot produce.*RECORD_TOO_LARGE/),
+      expect.stringContaining('"beat" skipped from'),
+    ]);
+    expect(await read('ticks')).not.toEqual([]);
+  });
+
+  it('misses no tick in a long outage, and closes in time during one', {
+    tags: 'slow',
+  }, async () => {
+    const { time, cluster, hw, run } = await start();
+    const schedule = await run(hw.schedule('beat', { ...everySecond, ttlMs: '10s' }));
+    cluster.node(1)?.kill();
+    await time.advance(40_000);
+    cluster.node(1)?.start();
+    await time.advance(20_000);
+    expect((await run(auditTicks(hw))).length).toBeGreaterThanOrEqual(59);
+    cluster.node(1)?.kill();
+    await time.advance(1_500);
+    await time.complete(schedule.close({ timeoutMs: 100 }), 200);
+  });
+
+  it('needs exactly the documented permissions', { tags: 'slow' }, async () => {
+    const node = await startLoginNode();
+    onTestFinished(() => node.stop());
+    const { admin } = node.root;
+    await admin.createTopic({ name: 'ticks', partitions: 1 });
+    await admin.users.set('tenant', { password });
+    await using hw = await node.connect({ user: 'tenant', password });
+    for (const grant of [
+      'write topic ticks',
+      'create topic highwater.schedules',
+      'write topic highwater.schedules',
+      'write lock beat.schedule',
+      'write transactional-id beat.schedule',
+      'read topic highwater.schedules',
+    ]) {
+      await expect(hw.schedule('beat', everySecond), grant).rejects.toMatchObject({
+        code: 'PERMISSION_DENIED',
+      });
+      await admin.acls.alter({ add: [acl(grant)] });
+    }
+    await hw.schedule('beat', everySecond);
+    const ticks = node.root.reader({ topic: 'ticks', from: 'earliest' })[Symbol.asyncIterator]();
+    expect((await ticks.next()).done).toBe(false);
+  });
+
+  it('refuses wrong options with what is accepted', async () => {
+    const { hw, run } = await start();
+    for (const [options, message] of [
+      [{ timezone: 'UTC' }, 'expected timeZone'],
+      [{ cron: undefined }, 'expected five fields'],
+      [{ value: { n: 1 } }, 'use defineTopic or JSON.stringify'],
+      [{ catchUpMs: -1 }, 'expected a duration from 0'],
+      [{ ttlMs: 5 }, 'expected 1000 to'],
+      [{ topic: 'missing' }, 'topic "missing" does not exist'],
+      [{ stateTopic: 'other' }, 'set its cleanup.policy to compact'],
+    ] as [object, string][])
+      await expect(run(hw.schedule('beat', { ...everySecond, ...options }))).rejects.toThrow(
+        message,
+      );
+    await expect(hw.schedule('a b', everySecond)).rejects.toThrow('without spaces');
+  });
+});

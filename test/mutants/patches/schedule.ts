@@ -1,0 +1,52 @@
+/** Mutants of schedules. */
+import type { Mutant } from '../patch.ts';
+
+const writer = 'client/schedule/tick-writer.ts';
+const core = 'client/schedule/core/ticks.ts';
+
+export const scheduleMutants: readonly Mutant[] = [
+  {
+    name: 'schedule/job-outside-transaction',
+    rule: 'S83',
+    breaks: 'A job is written apart from the position.',
+    patches: [
+      {
+        file: writer,
+        find: 'const jobs = ticks.map((tickMs) => this.#jobAt(tickMs));',
+        replace:
+          'const jobs = []; for (const tickMs of ticks) await this.#producer.send(this.#jobAt(tickMs));',
+      },
+    ],
+  },
+  {
+    name: 'schedule/trust-the-lease',
+    rule: 'S83',
+    breaks: 'A new holder neither fences a paused one nor waits for its transaction.',
+    patches: [
+      { file: writer, find: 'transactionalId: settings.id,', replace: '' },
+      { file: writer, find: 'await this.#lock.fence(stateTopic, { signal });', replace: '' },
+      { file: writer, find: "level: 'linearizable',", replace: "level: 'leader'," },
+      { file: writer, find: '{ guard: this.#lock }', replace: '{}' },
+    ],
+  },
+  {
+    name: 'schedule/follow-clock-back',
+    rule: 'S83',
+    breaks: 'A holder whose clock is behind moves the position back.',
+    patches: [{ file: core, find: 'Math.max(stored.afterMs,', replace: 'Math.max(0,' }],
+  },
+  {
+    name: 'schedule/read-aborted-position',
+    rule: 'S84',
+    breaks: 'A new holder believes the position of an aborted tick.',
+    patches: [
+      { file: writer, find: 'follow: false,', replace: "follow: false, isolation: 'uncommitted'," },
+    ],
+  },
+  {
+    name: 'schedule/resume-from-now',
+    rule: 'S84',
+    breaks: 'The ticks during a takeover are lost.',
+    patches: [{ file: core, find: 'Math.min(nowMs, stored.nextMs - 1)', replace: 'nowMs' }],
+  },
+];

@@ -1,0 +1,63 @@
+/** Three instances of a schedule with different clocks. The active one keeps being killed or paused during a tick. */
+import { ok } from 'node:assert';
+// Virtual time would run on while the client imports it.
+import 'croner';
+import { openClient } from '../../../client/client.ts';
+import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { auditTicks, everySecond } from '../../support/schedule-ticks.ts';
+import { connectClient, createCluster } from './setup.ts';
+
+const rounds = 8;
+/** About as long as a tick's transaction takes. */
+const tickMs = 14;
+
+export async function simulateScheduleFaults(seed: number): Promise<void> {
+  const random = new SeededRandom(seed);
+  const {
+    world: { time },
+    cluster,
+  } = createCluster(['broker,controller'], {
+    heartbeatMs: 250,
+    coordinators: { partitions: 1, segmentBytes: 65_536 },
+  });
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
+  for (const node of cluster.nodes) node.start();
+  await time.advance(2_000);
+  const auditor = await run(connectClient(cluster));
+  await run(auditor.admin.createTopic({ name: everySecond.topic, partitions: 1 }));
+  let started = 0;
+  const start = async () => {
+    const name = `instance-${started++}`;
+    const runtime = cluster.clientRuntime(name, { wallSkewMs: random.below(4_000) - 2_000 });
+    const client = await openClient(runtime, { brokers: cluster.addresses });
+    return {
+      name,
+      clock: runtime.clock,
+      client,
+      schedule: await client.schedule('beat', everySecond),
+    };
+  };
+  const instances = await run(Promise.all([start(), start(), start()]));
+  for (let round = 0; round < rounds; round++) {
+    await time.runUntil(() => instances.some(({ schedule }) => schedule.isActive), 10_000);
+    const active = instances.find(({ schedule }) => schedule.isActive);
+    ok(active !== undefined, 'no instance has taken over');
+    await time.advance(1_000 - (active.clock.wall() % 1_000) + random.below(tickMs));
+    const fault = random.below(5);
+    if (fault < 2) {
+      active.clock.pause();
+      await time.advance(500 + random.below(2_500));
+      active.clock.resume();
+      continue;
+    }
+    if (fault < 4) cluster.crashClient(active.name);
+    else await run(active.client.close());
+    instances[instances.indexOf(active)] = await run(start());
+  }
+  await time.advance(3_000);
+  const ticks = await run(auditTicks(auditor));
+  ok(
+    ticks.length >= rounds && (ticks.at(-1) ?? 0) > time.clock.wall() - 3_500,
+    'S84 the ticks have stopped',
+  );
+}

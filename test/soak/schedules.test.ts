@@ -1,0 +1,53 @@
+import { fork } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { expect, it, onTestFinished } from 'vitest';
+import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
+import { connect } from '../../client/index.ts';
+import { bundleProgram } from '../support/bundle-program.ts';
+import { ProcessCluster } from '../support/process-cluster.ts';
+import { auditTicks, everySecond } from '../support/schedule-ticks.ts';
+
+it('produces each tick of a schedule once while its three instances are killed and paused', async () => {
+  const cluster = await ProcessCluster.start({ nodes: 3 });
+  onTestFinished(() => cluster.stop());
+  await using hw = await connect({ brokers: cluster.brokers, logger: false });
+  const { topic } = everySecond;
+  await hw.admin.createTopic({ name: topic, partitions: 1 });
+  const program = await bundleProgram(
+    fileURLToPath(new URL('../support/schedule-instance.ts', import.meta.url)),
+  );
+  const start = () => {
+    const child = fork(program, [...cluster.brokers], { execArgv: [] });
+    onTestFinished(() => void child.kill('SIGKILL'));
+    return child;
+  };
+  const instances = [start(), start(), start()];
+  const awaitTicks = () => {
+    const wantedMs = Date.now() + 1_000;
+    return until(
+      () => auditTicks(hw),
+      (ticks) => (ticks.at(-1) ?? 0) >= wantedMs,
+      'further ticks',
+      60_000,
+    );
+  };
+
+  for (let round = 0; round < 8; round++) {
+    await awaitTicks();
+    const { holder } = await hw.locks.describe('beat.schedule');
+    const active = instances.find(({ pid }) => String(pid) === holder?.clientId);
+    // Strikes between a tick's write and its commit, as nearly as another process can.
+    for await (const _ of hw.reader({ topic, from: 'latest', isolation: 'uncommitted' })) {
+      active?.kill(round % 2 === 0 ? 'SIGSTOP' : 'SIGKILL');
+      break;
+    }
+    if (active !== undefined && round % 2 === 1) instances.push(start());
+    if (round === 4)
+      await cluster.node(await waitForLeader(hw, { topic, partition: 0 }, 3)).kill('SIGKILL');
+    await awaitTicks();
+    active?.kill('SIGCONT');
+  }
+  expect((await awaitTicks()).length).toBeGreaterThan(16);
+  expect(instances.length).toBeGreaterThan(3);
+  expect(instances.filter(({ exitCode }) => exitCode !== null)).toEqual([]);
+}, 400_000);
