@@ -21,7 +21,7 @@ export type {
   QueueSettings,
   QueueSettingValue,
 } from '../proto/model/queue-settings.ts';
-export type { Quota, QuotaLimits } from '../proto/model/quotas.ts';
+export type { Quota, QuotaLimits, RequestUsage } from '../proto/model/quotas.ts';
 export type {
   EffectiveTopicConfig,
   ExplicitTopicConfig,

@@ -57,6 +57,8 @@ export interface IncomingRequest
 
 type Caller = Pick<RequestContext, 'principal'>;
 
+type Client = Pick<RequestContext, 'connection' | 'principal'>;
+
 const brokerPrincipal: Principal = {
   name: 'broker',
   host: '',
@@ -290,8 +292,8 @@ export class Admission {
     return owner;
   }
 
-  openPendingWrites({ connection }: Pick<RequestContext, 'connection'>): PendingWrites {
-    return new PendingWrites(this.#pendingWrites, connection, this.#pauseThreshold);
+  openPendingWrites(client: Client): PendingWrites {
+    return new PendingWrites(this.#pendingWrites, client, this.#pauseThreshold);
   }
 
   #topicDenial(
@@ -317,7 +319,7 @@ export class Admission {
  * Counts one call's batches that await acknowledgement. The log owns their bytes, but each pins
  * about 2 KB more until it completes, even after its client has gone (bad-input case F34).
  *
- * Only a connection with more than an equal share is paused or rejected, so one client cannot lock
+ * Only a connection with more than its fair share is paused or rejected, so one client cannot lock
  * out the others. Rejection covers what pausing cannot stop: unary requests and new streams.
  */
 export class PendingWrites {
@@ -325,9 +327,9 @@ export class PendingWrites {
   readonly #account: BudgetAccount;
   readonly #pauseThreshold: number;
 
-  constructor(budget: MemoryBudget, connection: string, pauseThreshold: number) {
+  constructor(budget: MemoryBudget, { connection, principal }: Client, pauseThreshold: number) {
     this.#budget = budget;
-    this.#account = budget.open(connection);
+    this.#account = budget.open(connection, principal);
     this.#pauseThreshold = pauseThreshold;
   }
 
@@ -352,22 +354,22 @@ export class PendingWrites {
   }
 
   #exceedsFairShare(): boolean {
-    return this.#account.connectionUsed > this.#pauseThreshold / this.#budget.connectionCount;
+    return this.#account.connectionUsed > this.#pauseThreshold * this.#account.fairShare;
   }
 }
 
 /**
- * Charges a request to `budget`. Throws OVERLOADED if the budget is full or the connection already
+ * Charges a request to `budget`. Throws OVERLOADED if the budget has no room or the connection already
  * uses half of it. The last request admitted may exceed the limit.
  */
 export function reserveShare(
   budget: MemoryBudget,
-  { connection }: Pick<RequestContext, 'connection'>,
+  { connection, principal }: Client,
   bytes: number,
   activity: string,
 ): BudgetAccount {
-  const account = budget.open(connection);
-  if (budget.isFull || account.connectionUsed >= budget.limit / 2)
+  const account = budget.open(connection, principal);
+  if (!account.hasRoom || account.connectionUsed >= budget.limit / 2)
     throw new HighwaterError(
       'OVERLOADED',
       `${budget.used} bytes are already ${activity} (limit ${budget.limit}, or half of that per connection); retry later`,

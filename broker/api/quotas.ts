@@ -1,17 +1,18 @@
 /**
  * Enforces each principal's quotas on this broker, across all of its connections and protocols.
  *
- * Bytes are charged after the fact, and further work waits until the debt is repaid. A batch of any
- * size therefore gets through, and the average rate still holds.
+ * Bytes and time are charged after the fact, and further work waits until the debt is repaid. A batch
+ * of any size therefore gets through, and the average rate still holds.
  *
  * A throttled principal waits only on timers, so it delays no other principal.
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { QuotaLimits } from '../../proto/model/quotas.ts';
+import type { QuotaLimits, RequestUsage } from '../../proto/model/quotas.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import type { Payer } from '../../proto/runtime/socket.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
@@ -37,13 +38,38 @@ export class Quotas {
   readonly produce: RateQuota;
   readonly fetch: RateQuota;
   readonly #options: QuotaOptions;
-  /** The open connections of each principal, represented by their close signals. */
-  readonly #connections = new Map<string, Set<AbortSignal>>();
+  readonly #request: RateQuota;
 
   constructor(options: QuotaOptions) {
     this.#options = options;
     this.produce = new RateQuota('produce', options);
     this.fetch = new RateQuota('fetch', options);
+    this.#request = new RateQuota('request', options);
+  }
+
+  /** Lists the `count` busiest principals. */
+  usage(count: number): RequestUsage[] {
+    const { traffic, clock } = this.#options;
+    return traffic.principals.busiest(count, clock.now());
+  }
+
+  /** The account for a principal's request time. The super-user is never delayed. */
+  payerOf(principal: Principal): Payer {
+    const { principals, quotas } = this.#options.traffic;
+    const { name, source, isSuperUser = false } = principal;
+    return {
+      name,
+      isTrusted: isSuperUser,
+      delayMs: () =>
+        source === 'super-user' ? undefined : this.#request.bucketOf(principal)?.waitMs,
+      charge: (usedMs, nowMs) => {
+        principals.charge(name, usedMs, nowMs);
+        this.#request.charge(principal, usedMs);
+      },
+      onDelayed: (waitedMs) => {
+        quotas.delayedMs.request += waitedMs;
+      },
+    };
   }
 
   /**
@@ -51,54 +77,61 @@ export class Quotas {
    * super-user is exempt, so that it can always repair a quota.
    */
   admitConnection({ name, isSuperUser }: Principal, closed: AbortSignal): void {
-    if (isSuperUser === true || closed.aborted) return;
-    const open = this.#connections.get(name) ?? new Set();
+    if (closed.aborted) return;
+    const { connections } = this.#options.traffic.principals;
+    const open = connections.get(name) ?? new Set();
     if (open.has(closed)) return;
     const limit = limitOf(this.#options, name, 'connections');
-    if (open.size >= limit) {
+    if (open.size >= limit && isSuperUser !== true) {
       this.#options.traffic.quotas.refusals++;
       throw new HighwaterError(
         'OVERLOADED',
         `principal "${name}" has reached its quota of ${limit} connections to this broker; close one or raise the quota`,
       );
     }
-    this.#connections.set(name, open.add(closed));
+    connections.set(name, open.add(closed));
     listenForAbort(closed, () => {
       open.delete(closed);
-      if (open.size === 0) this.#connections.delete(name);
+      if (open.size === 0) connections.delete(name);
     });
   }
 }
 
-/** The byte rates of all principals in one direction. */
+/** The limit behind each rate, and the bytes or milliseconds per second that one unit of it allows. */
+const rates = {
+  produce: { limit: 'produceBytesPerSecond', scale: 1 },
+  fetch: { limit: 'fetchBytesPerSecond', scale: 1 },
+  request: { limit: 'requestPercentage', scale: 10 },
+} as const;
+
+/** One kind of rate, for all principals. */
 class RateQuota {
-  readonly #kind: 'produce' | 'fetch';
-  readonly #limit: keyof QuotaLimits;
+  readonly #kind: keyof typeof rates;
   readonly #options: QuotaOptions;
   readonly #buckets = new Map<string, TokenBucket>();
   readonly #waiting = new MemoryBudget();
   #sweepAtMs = 0;
 
-  constructor(kind: 'produce' | 'fetch', options: QuotaOptions) {
+  constructor(kind: keyof typeof rates, options: QuotaOptions) {
     this.#kind = kind;
-    this.#limit = `${kind}BytesPerSecond`;
     this.#options = options;
   }
 
   /** Infinite without a quota. */
-  bytesPerSecond({ name, isExemptFromQuotas }: Principal): number {
+  perSecond({ name, isExemptFromQuotas }: Principal): number {
+    const { limit, scale } = rates[this.#kind];
     return isExemptFromQuotas === true
       ? Number.POSITIVE_INFINITY
-      : limitOf(this.#options, name, this.#limit);
+      : limitOf(this.#options, name, limit) * scale;
   }
 
-  charge(principal: Principal, bytes: number): void {
-    this.#bucketOf(principal)?.consume(bytes);
+  charge(principal: Principal, amount: number): void {
+    this.bucketOf(principal)?.consume(amount);
   }
 
   /** The time until the principal is within its quota again. */
   delayMs(principal: Principal): number {
-    return this.#bucketOf(principal)?.waitMs ?? 0;
+    return this.bucketOf(principal)?.waitMs ?? 0;
   }
 
   /** For a stream or connection. `onReady` is called when a refused `tryPass` would succeed. */
@@ -135,8 +168,9 @@ class RateQuota {
     }
   }
 
-  #bucketOf(principal: Principal): TokenBucket | undefined {
-    const rate = this.bytesPerSecond(principal);
+  /** Undefined without a quota. */
+  bucketOf(principal: Principal): TokenBucket | undefined {
+    const rate = this.perSecond(principal);
     if (rate === Number.POSITIVE_INFINITY) return undefined;
     let bucket = this.#buckets.get(principal.name);
     if (bucket === undefined) {

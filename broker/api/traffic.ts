@@ -6,6 +6,7 @@ import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import { PrincipalUsage } from './principal-usage.ts';
 
 export interface TopicTraffic {
   producedBytes: number;
@@ -24,7 +25,8 @@ export const noTraffic: Readonly<TopicTraffic> = {
 
 export class TrafficStats {
   readonly locks = { grants: 0, expirations: 0, refusedWrites: 0 };
-  readonly quotas = { delayedMs: { produce: 0, fetch: 0 }, refusals: 0 };
+  readonly quotas = { delayedMs: { produce: 0, fetch: 0, request: 0 }, refusals: 0 };
+  readonly principals = new PrincipalUsage();
   producedBytes = 0;
   producedRecords = 0;
   /** Bytes sent to consumers. Excludes replication. */
@@ -34,6 +36,8 @@ export class TrafficStats {
   /** Latency of unary requests, by method. */
   readonly requestMs = new Map<string, LatencyHistogram>();
   kafkaConnections = 0;
+  /** Reads the memory pool of large Kafka requests. The listener supplies it. */
+  largeRequestBytes = () => ({ reserved: 0, waiting: 0 });
   /** Kafka connections that this broker closed, by reason. */
   readonly kafkaDisconnects = new Map<string, number>();
   readonly #topics = new Map<TopicId, TopicTraffic>();

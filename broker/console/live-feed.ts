@@ -46,7 +46,6 @@ export interface Viewer {
   maySeeEvent(event: EventRow): boolean;
 }
 
-const maxClients = 32;
 const tickMs = 250;
 /** After an update with more rows than this, the next tick comes twice as late. */
 const largeUpdateRows = 3_000;
@@ -69,10 +68,6 @@ export class LiveFeed {
 
   constructor(options: LiveFeedOptions) {
     this.#options = options;
-  }
-
-  get hasCapacity(): boolean {
-    return this.#clients.size < maxClients;
   }
 
   /** Reuses the feed's telemetry, so it is empty unless a browser is subscribed. */

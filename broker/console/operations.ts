@@ -104,9 +104,7 @@ export const actions: Readonly<Record<string, Operation>> = {
   'set-quota': ({ admin }, fields, limits) =>
     admin.quotas.set(
       asPrincipal(fields.required('principal')),
-      Object.fromEntries(
-        quotaLimitNames.map((name) => [name, fields.has(name) ? fields.integer(name) : 0]),
-      ),
+      Object.fromEntries(quotaLimitNames.map((name) => [name, Number(fields.text(name))])),
       limits,
     ),
   'preview-reset': resetGroup(true),

@@ -224,7 +224,7 @@ export class BrokerRole {
   }
 
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
-  serve(server: RpcServer, policyOf: ListenerPolicies): void {
+  serve(server: RpcServer, policyOf: ListenerPolicies): BrokerApi {
     const { nodeId, runtime, directory, access } = this.#options;
     const { clock, logger, random } = runtime;
     invariant(
@@ -294,6 +294,7 @@ export class BrokerRole {
         logger,
       }),
     );
+    return api;
   }
 
   #startCoordinators(

@@ -294,9 +294,14 @@ class NodeLifecycle {
     const policyOf = listenerPolicies(config);
     this.#rpc = this.#runtime.createRpcServer(
       () => readiness.isReady,
-      (call) => access.signIn(call, call.remote, policyOf(call.listener)),
+      (call) => {
+        const principal = access.signIn(call, call.remote, policyOf(call.listener));
+        return principal instanceof Promise
+          ? principal.then((verified) => quotas.payerOf(verified))
+          : quotas.payerOf(principal);
+      },
     );
-    this.#broker.serve(this.#rpc, policyOf);
+    const { quotas } = this.#broker.serve(this.#rpc, policyOf).admission;
     const port = await this.#rpc.listen(config.listen.host, config.listen.port);
     return config.advertisedListen ?? { host: config.listen.host, port };
   }

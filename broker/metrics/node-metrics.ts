@@ -11,6 +11,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { usageByTopic } from '../api/admin/log-usage.ts';
 import type { TopicTraffic, TrafficStats } from '../api/traffic.ts';
 import type { MaintenanceCounts } from '../replication/log-maintenance.ts';
+import { addClientMetrics } from './client-metrics.ts';
 import { addCompactionMetrics } from './compaction-metrics.ts';
 import { addGroupMetrics, type LagPeers } from './group-metrics.ts';
 import type { NodeView } from './node-view.ts';
@@ -66,6 +67,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addGroupMetrics(registry, node, peers);
   addAuditCounters(registry, node);
   addQuotaCounters(registry, node);
+  addClientMetrics(registry, node);
   addTieringMetrics(registry, node);
   addTransactionMetrics(registry, node);
   addQueueMetrics(registry, node);

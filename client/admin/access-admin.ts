@@ -14,7 +14,12 @@ import {
 } from '../../proto/model/acls.ts';
 import { stateHeapSetting } from '../../proto/model/broker-settings.ts';
 import type { StateUsage } from '../../proto/model/client-state.ts';
-import { type Quota, type QuotaLimits, quotaLimitNames } from '../../proto/model/quotas.ts';
+import {
+  type Quota,
+  type QuotaLimits,
+  quotaLimitNames,
+  type RequestUsage,
+} from '../../proto/model/quotas.ts';
 import { scramMechanisms, type UserInfo } from '../../proto/model/users.ts';
 import { credentialsForPassword } from '../../proto/security/scram-credentials.ts';
 import {
@@ -126,6 +131,8 @@ export interface QuotaAdmin {
 export interface QuotaUsage {
   /** The 2,000 entries that are closest to their limits, fullest first. */
   readonly state: readonly StateUsage[];
+  /** The request time and connections of the 2,000 busiest principals, busiest first. */
+  readonly requests: readonly RequestUsage[];
 }
 
 export function createAclAdmin(calls: AdminCalls): AclAdmin {
@@ -189,6 +196,7 @@ const noLimits = {
   produceBytesPerSecond: 0,
   fetchBytesPerSecond: 0,
   connections: 0,
+  requestPercentage: 0,
   statePercentage: 0,
 };
 
@@ -198,8 +206,11 @@ export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
     rejectUnknownOptions(validateOptions(quota, 'quota'), noLimits, 'quota');
     for (const name of quotaLimitNames) {
       const { [name]: value = 0 } = quota;
-      if (!Number.isSafeInteger(value) || value < 0)
-        throw invalidRequest(`${name} ${value}: expected a whole number from 0`);
+      const isWhole = name !== 'requestPercentage';
+      if (!(isWhole ? Number.isSafeInteger(value) : Number.isFinite(value)) || value < 0)
+        throw invalidRequest(
+          `${name} ${value}: expected a ${isWhole ? 'whole ' : ''}number from 0`,
+        );
     }
     await calls.change(
       adminService.alterQuota,
@@ -212,13 +223,13 @@ export function createQuotaAdmin(calls: AdminCalls): QuotaAdmin {
     delete: (principal, options) => set(principal, noLimits, options),
     list: async (options) => (await calls.call(adminService.listQuotas, {}, options)).quotas,
     async usage(nodeId, options) {
-      const { state } = await calls.callBroker(
+      const { state, requests } = await calls.callBroker(
         nodeId,
         adminService.describeQuotaUsage,
         {},
         options,
       );
-      return { state };
+      return { state, requests };
     },
     capacity: async (options) =>
       (await calls.call(adminService.describeQuotaUsage, {}, options)).stateHeapBytes,

@@ -238,6 +238,7 @@ export class LinkSession implements WireHandlers {
     }
     this.#partialHello = Buffer.alloc(0);
     this.#peer = peer;
+    this.#wire?.onIdentified?.(`node ${peer.nodeId}`);
     this.#phase = 'up';
     this.#upSince = this.#lastReceivedAt = this.#lastTickAt = this.#options.clock.now();
     this.#timer?.cancel();

@@ -33,6 +33,8 @@ export interface Wire {
   readonly remote: string;
   /** Writes the parts together, and calls `written` once the OS has accepted them all. */
   write(parts: readonly Uint8Array[], written: () => void): void;
+  /** Reports a completed handshake. Without one, the listener soon closes an inbound wire. */
+  onIdentified?(peer: string): void;
   /** Flushes pending writes, then closes. */
   end(): void;
   /** Closes immediately. Pending writes may be lost. */

@@ -35,6 +35,8 @@ export const limits = {
    * Time spent on client messages per event-loop tick. Remaining messages wait for the next tick.
    */
   rpcTimeSliceMs: 25,
+  /** One principal's part of that time while other principals are active. */
+  rpcContendedSliceMs: 5,
   /**
    * Memory of the in-flight unary requests of one connection. Above this, all but small requests
    * fail with OVERLOADED.
@@ -46,9 +48,13 @@ export const limits = {
   maxConnectionUpdateBytes: 32 * MiB,
   /** Requests up to this size are exempt from the per-connection memory limit. */
   maxRpcSmallRequestBytes: 1 * KiB,
-  /**
-   * Connections on the client port, gRPC and Kafka together. Further ones are closed immediately.
-   */
+  /** A connection that has not signed in is closed after this time, on every port. */
+  maxSignInMs: 20_000,
+  /** Memory of all in-flight unary requests. Above this, only principals that use little may add more. */
+  maxRpcRequestBytes: 256 * MiB,
+  /** Open calls on all connections. Above this, only principals that have few may start more. */
+  maxRpcCalls: 32_768,
+  /** Signed-in connections on the client port, gRPC and Kafka together. */
   maxRpcConnections: 4096,
   /** Unsent bytes per gRPC stream at which `send` signals backpressure. */
   maxRpcStreamBufferBytes: 4 * MiB,
@@ -56,7 +62,7 @@ export const limits = {
   maxRpcUnaryTimeoutMs: 120_000,
   /** How long a client waits for the server to accept a stream. */
   maxRpcOpenMs: 10_000,
-  /** Client connections per remote address. Further connections are closed immediately. */
+  /** Client connections per remote address. */
   maxRpcConnectionsPerAddress: 1024,
   /** Time for a new connection to finish its TLS handshake or, in plaintext, to begin HTTP/2. */
   maxRpcHandshakeMs: 10_000,
@@ -77,6 +83,11 @@ export const limits = {
   maxRpcUnauthenticatedCallsPerTick: [
     { total: 512, perConnection: 8 },
     { total: 1024, perConnection: 1 },
+  ],
+  /** The same thresholds for the connections of each principal. */
+  maxRpcPrincipalCallsPerTick: [
+    { total: 1024, perConnection: 64 },
+    { total: 2048, perConnection: 4 },
   ],
   /** Bytes that an unauthenticated call may send, before and after decompression. */
   maxRpcUnauthenticatedBytes: 1 * KiB,
@@ -178,9 +189,9 @@ export const limits = {
   maxLinkStreams: 64,
   /** In-flight requests per link stream, on each side. Further requests fail with OVERLOADED. */
   maxLinkRequests: 1024,
-  /** Connections on a node's peer port. Further connections are closed immediately. */
+  /** Connections on a node's peer port. */
   maxLinkConnections: 1024,
-  /** Peer-port connections per remote address. Further connections are closed immediately. */
+  /** Peer-port connections per remote address. */
   maxLinkConnectionsPerAddress: 256,
   /** Handshake timeout on the peer port. It disconnects port scanners and stray HTTP clients. */
   maxLinkHelloMs: 5_000,

@@ -4,6 +4,8 @@ export interface QuotaLimits {
   readonly produceBytesPerSecond?: number | undefined;
   /** Reads above this rate are delayed. */
   readonly fetchBytesPerSecond?: number | undefined;
+  /** Requests are delayed while they use more than this percentage of the event loop. May be a fraction. */
+  readonly requestPercentage?: number | undefined;
   /** The number of connections that may be open at once. */
   readonly connections?: number | undefined;
   /**
@@ -12,6 +14,18 @@ export interface QuotaLimits {
    * @defaultValue 50, or 100 without authentication
    */
   readonly statePercentage?: number | undefined;
+}
+
+/** What one principal's requests use on one broker. */
+export interface RequestUsage {
+  /** `User:NAME`. */
+  readonly principal: string;
+  /** Its share of the event loop in the last 5 to 10 seconds. */
+  readonly requestPercentage: number;
+  /** Its total time on the event loop. Ten idle minutes can reset it. */
+  readonly requestMs: number;
+  /** Its open connections. */
+  readonly connections: number;
 }
 
 /** A principal with its limits. */
@@ -24,6 +38,7 @@ export const quotaLimitNames = [
   'produceBytesPerSecond',
   'fetchBytesPerSecond',
   'connections',
+  'requestPercentage',
   'statePercentage',
 ] as const;
 

@@ -37,7 +37,7 @@ interface OpenCallEntry {
 export class CallAcceptor {
   readonly #options: CallAcceptorOptions;
   readonly #open = new Map<object, OpenCallEntry>();
-  readonly #requestMemory = new MemoryBudget();
+  readonly #requestMemory = new MemoryBudget(limits.maxRpcRequestBytes);
   #isDraining = false;
   #idleWaiters: (() => void)[] = [];
 
@@ -71,7 +71,7 @@ export class CallAcceptor {
         abort.signal,
         this.#unaryTimeoutMs(call),
       );
-      const memory = this.#requestMemory.open(call.remote);
+      const memory = this.#requestMemory.open(call.remote, call.owner);
       const options = { ...shared, context, memory, clock: this.#options.clock };
       const unary = new ServerUnary(entry.method, entry.handler, transport, options);
       this.#open.set(unary, { cancel: (error) => unary.cancel(error), abort });

@@ -122,7 +122,7 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
     return this.#handler(this.#admit(bytes), this.#options.context);
   }
 
-  /** Decodes the request, unless its connection is over its memory limit (rule F30). */
+  /** Decodes the request, unless its connection or principal is over its memory limit (rule F30). */
   #admit(bytes: Buffer): Request {
     if (bytes.length <= limits.maxRpcSmallRequestBytes) return this.#decode(bytes);
     const { memory } = this.#options;
@@ -133,6 +133,10 @@ export class ServerUnary<Request, Response> implements ServerTransportListener {
         `in-flight requests on this connection use ${memory.connectionUsed} bytes; the limit is ${maxBytes}`,
         { outcome: 'not-written' },
       );
+    }
+    if (!memory.hasRoom) {
+      const message = `in-flight requests have reached this broker's limit of ${limits.maxRpcRequestBytes} bytes; send fewer at a time`;
+      throw new HighwaterError('OVERLOADED', message, { outcome: 'not-written' });
     }
     const request = this.#decode(bytes);
     memory.set(bytes.length + estimateDecodedBytes(request));

@@ -74,6 +74,8 @@ export interface IncomingCall {
   readonly path: string;
   readonly headers: RpcHeaders;
   readonly remote: string;
+  /** The principal of the connection. Absent on the simulated network. */
+  readonly owner?: { readonly name: string } | undefined;
   readonly listener?: string | undefined;
   readonly connectionClosed?: AbortSignal | undefined;
   readonly certificateSubject: string | undefined;

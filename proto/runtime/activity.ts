@@ -6,6 +6,8 @@
  *
  * The state is global because a process has one event loop. Labels never affect behaviour, and do
  * nothing without a tracker, as in clients and simulations.
+ *
+ * The charge for a request's time is carried along in the same way, with or without a tracker.
  */
 export interface Activity {
   /** A metric label, so it must not come from client input. */
@@ -18,7 +20,23 @@ export interface ActivityTracker {
   enter(activity: Activity): void;
 }
 
+interface Charge {
+  readonly resume: () => void;
+  stop(): void;
+}
+
 let tracker: ActivityTracker | undefined;
+let charge: Charge | undefined;
+
+/** Sets how later slices of the current work go on charging their time to the same principal. */
+export function carryCharge(next: Charge | undefined): void {
+  charge = next;
+}
+
+/** Stops charging the current callback, which is about to work for someone else. */
+export function endCharge(): void {
+  charge?.stop();
+}
 
 export function trackActivities(next: ActivityTracker | undefined): void {
   tracker = next;
@@ -36,14 +54,18 @@ export function attributeActivity(principal: string): void {
 /** Returns a callback that continues the current activity. */
 export function bindActivity(callback: () => void): () => void {
   const activity = tracker?.current;
-  if (activity === undefined) return callback;
+  const resume = charge?.resume;
+  if (activity === undefined && resume === undefined) return callback;
   return () => {
-    tracker?.enter(activity);
+    if (activity !== undefined) tracker?.enter(activity);
+    resume?.();
     callback();
   };
 }
 
 /** Continues the current activity once `waiting` settles. */
 export function keepActivity<Result>(waiting: Promise<Result>): Promise<Result> {
-  return tracker?.current === undefined ? waiting : waiting.finally(bindActivity(() => undefined));
+  return (tracker?.current ?? charge) === undefined
+    ? waiting
+    : waiting.finally(bindActivity(() => undefined));
 }

@@ -1,6 +1,6 @@
 /**
- * Tracks the memory that clients pin on a node at three levels: node, connection and call. A
- * per-call limit alone protects little, because one connection can open hundreds of calls.
+ * Tracks the memory that clients pin on a node at four levels: node, principal, connection and call.
+ * A per-call limit alone protects little, because a client can open hundreds of each.
  *
  * The unit is the owner's choice: bytes, or a count of similarly sized objects. So is the overflow
  * policy. Charging an account always succeeds; the owner then reads the totals and pauses or
@@ -12,12 +12,14 @@ export class MemoryBudget {
   readonly #onOverflow: ((connection: string) => void) | undefined;
   /** Connections with non-zero usage, oldest first. */
   readonly #connections = new Map<string, ConnectionUsage>();
+  /** Principals with non-zero usage. */
+  readonly #principals = new Map<string, PrincipalUsage>();
   #used = 0;
   #hasReportedOverflow = false;
 
   /**
    * @param onOverflow Turns on eviction: while usage exceeds `limit`, the newest call of the
-   * connection with the largest usage is evicted. One client therefore cannot lock out the others,
+   * largest principal's largest connection is evicted. One client therefore cannot lock out the others,
    * and when many are slow the oldest calls still finish. The callback receives the first victim's
    * connection, and is not called again until usage has fallen to half the limit.
    */
@@ -35,24 +37,25 @@ export class MemoryBudget {
     return this.#used >= this.limit;
   }
 
-  /** The number of connections with non-zero usage. */
-  get connectionCount(): number {
-    return this.#connections.size;
-  }
-
   /**
    * Opens the account of one call.
    *
    * @param connection Identifies the connection, usually by remote address and port. A function is
    * called once, on first use.
+   * @param owner The principal. Its name may change, as when a connection signs in.
    * @param evict Aborts the call. The budget closes the account before calling it.
    */
-  open(connection: string | (() => string), evict?: () => void): BudgetAccount {
-    return new Account(this.#ledger, connection, evict);
+  open(connection: string | (() => string), owner = nobody, evict?: () => void): BudgetAccount {
+    return new Account(this.#ledger, connection, owner, evict);
   }
 
   readonly #ledger: Ledger = {
     usageOf: (id) => this.#connections.get(id)?.used ?? 0,
+    hasRoom: (name) =>
+      !this.isFull ||
+      (this.#used < 1.5 * this.limit && (this.#principals.get(name)?.used ?? 0) < this.limit / 8),
+    fairShare: (name) =>
+      1 / (Math.max(1, this.#principals.size) * (this.#principals.get(name)?.connections ?? 1)),
     record: (account, delta) => this.#record(account, delta),
   };
 
@@ -60,12 +63,23 @@ export class MemoryBudget {
     const id = account.connection;
     let usage = this.#connections.get(id);
     if (usage === undefined) {
-      usage = { used: 0, evictable: this.#onOverflow === undefined ? undefined : new Set() };
+      usage = {
+        used: 0,
+        principal: this.#join(account.owner.name, 0),
+        evictable: this.#onOverflow === undefined ? undefined : new Set(),
+      };
       this.#connections.set(id, usage);
+    } else if (usage.principal.name !== account.owner.name) {
+      this.#leave(usage);
+      usage.principal = this.#join(account.owner.name, usage.used);
     }
     usage.used += delta;
+    usage.principal.used += delta;
     this.#used += delta;
-    if (usage.used === 0) this.#connections.delete(id);
+    if (usage.used === 0) {
+      this.#connections.delete(id);
+      this.#leave(usage);
+    }
     if (usage.evictable === undefined) return;
     if (account.used > 0) usage.evictable.add(account);
     else usage.evictable.delete(account);
@@ -73,12 +87,29 @@ export class MemoryBudget {
     if (delta > 0) this.#evictOverflow();
   }
 
+  /** Counts a connection and its usage towards a principal. */
+  #join(name: string, used: number): PrincipalUsage {
+    const principal = this.#principals.get(name) ?? { name, used: 0, connections: 0 };
+    if (principal.connections++ === 0) this.#principals.set(name, principal);
+    principal.used += used;
+    return principal;
+  }
+
+  #leave({ principal, used }: ConnectionUsage): void {
+    principal.used -= used;
+    if (--principal.connections === 0) this.#principals.delete(principal.name);
+  }
+
   #evictOverflow(): void {
     while (this.#used > this.limit) {
       // On a tie, the newest connection loses.
       let largest: ConnectionUsage | undefined;
       for (const usage of this.#connections.values())
-        if (largest === undefined || usage.used >= largest.used) largest = usage;
+        if (
+          largest === undefined ||
+          (usage.principal.used - largest.principal.used || usage.used - largest.used) >= 0
+        )
+          largest = usage;
       const victim = [...(largest?.evictable ?? [])].at(-1);
       if (victim === undefined) return;
       if (!this.#hasReportedOverflow) this.#onOverflow?.(victim.connection);
@@ -93,6 +124,13 @@ export interface BudgetAccount {
   readonly used: number;
   /** Usage of all calls on the same connection, including this one. */
   readonly connectionUsed: number;
+  /**
+   * Whether the call may be admitted. A principal with less than an eighth of a full budget still
+   * may, up to half the limit again, so one principal can use everything without locking others out.
+   */
+  readonly hasRoom: boolean;
+  /** The connection's fraction of the budget, if divided among principals and then their connections. */
+  readonly fairShare: number;
   charge(amount: number): void;
   release(amount: number): void;
   /** Charges or releases the difference between `used` and `amount`. */
@@ -101,7 +139,19 @@ export interface BudgetAccount {
   close(): void;
 }
 
+interface Owner {
+  readonly name: string;
+}
+
+const nobody: Owner = { name: '' };
+
+interface PrincipalUsage extends Owner {
+  used: number;
+  connections: number;
+}
+
 interface ConnectionUsage {
+  principal: PrincipalUsage;
   used: number;
   /** Calls with non-zero usage, oldest first. Only tracked when the budget evicts. */
   readonly evictable: Set<Account> | undefined;
@@ -110,17 +160,26 @@ interface ConnectionUsage {
 /** The private side of a budget that its accounts write to. */
 interface Ledger {
   usageOf(connection: string): number;
+  hasRoom(principal: string): boolean;
+  fairShare(principal: string): number;
   record(account: Account, delta: number): void;
 }
 
 class Account implements BudgetAccount {
+  readonly owner: Owner;
   readonly #ledger: Ledger;
   readonly #onEvict: (() => void) | undefined;
   #connection: string | (() => string);
   #used = 0;
   #isClosed = false;
 
-  constructor(ledger: Ledger, connection: string | (() => string), onEvict?: () => void) {
+  constructor(
+    ledger: Ledger,
+    connection: string | (() => string),
+    owner: Owner,
+    onEvict?: () => void,
+  ) {
+    this.owner = owner;
     this.#ledger = ledger;
     this.#connection = connection;
     this.#onEvict = onEvict;
@@ -138,6 +197,14 @@ class Account implements BudgetAccount {
 
   get connectionUsed(): number {
     return this.#ledger.usageOf(this.connection);
+  }
+
+  get hasRoom(): boolean {
+    return this.#ledger.hasRoom(this.owner.name);
+  }
+
+  get fairShare(): number {
+    return this.#ledger.fairShare(this.owner.name);
   }
 
   charge(amount: number): void {

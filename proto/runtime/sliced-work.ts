@@ -5,7 +5,7 @@
  * budget continues in later ticks, where jobs take turns. Anything may change across a `yield`.
  */
 import type { Steps } from '../model/steps.ts';
-import { beginActivity, bindActivity } from './activity.ts';
+import { beginActivity, bindActivity, endCharge } from './activity.ts';
 import type { Clock } from './clock.ts';
 import { oncePerTick } from './time-slicing.ts';
 
@@ -26,7 +26,10 @@ class TickBudget {
     this.#clock = clock;
     this.#scheduleRenewal = oncePerTick(clock, () => {
       this.#remaining = tickBudget;
-      while (this.#remaining > 0 && this.#turns.length > 0) this.#turns.shift()?.();
+      while (this.#remaining > 0 && this.#turns.length > 0) {
+        endCharge();
+        this.#turns.shift()?.();
+      }
     });
   }
 

@@ -21,6 +21,7 @@ import type * as Degradation from '../controller/state/core/brokers/degradation-
 import type * as Repair from '../controller/state/core/repair/repair-rules.ts';
 import type * as History from '../controller/state/randomized-history.ts';
 import type * as TailLoss from '../exhaustive/tail-loss.ts';
+import type * as Connections from '../proto/runtime/node/connection-rules.ts';
 import type * as Raft from '../scenario/raft/randomized.ts';
 import type * as Lag from '../scenario/replication/random-lag-run.ts';
 import type * as Partition from '../scenario/replication/random-partition-run.ts';
@@ -368,6 +369,11 @@ export const harnesses: readonly Harness[] = [
   scenarioHarness<typeof Authority>('access', 'test/sim/scenarios/authority.ts', [
     (module) => module.expectRouteStops('write topic dead', 'grant'),
     (module) => module.expectSeparateRequestIds(),
+  ]),
+  scenarioHarness<typeof Connections>('access', 'test/proto/runtime/node/connection-rules.ts', [
+    async (module) => {
+      for (const check of Object.values(module.connectionRules)) await check();
+    },
   ]),
   {
     name: 'tiered-queue-simulator',

@@ -3,7 +3,7 @@ import type { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 import { stateHeapBytes } from '../../../proto/metadata/state-pool.ts';
 import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/acls.ts';
 import type { StateUsage } from '../../../proto/model/client-state.ts';
-import type { Quota } from '../../../proto/model/quotas.ts';
+import type { Quota, RequestUsage } from '../../../proto/model/quotas.ts';
 import type { UserInfo } from '../../../proto/model/users.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { AccessControl } from '../../security/access-control.ts';
@@ -89,10 +89,11 @@ export class AccessApi {
   /** What the principals use on this broker, without those that are furthest from their limits. */
   async describeUsage(
     context: RequestContext,
-  ): Promise<{ state: StateUsage[]; stateHeapBytes: number }> {
+  ): Promise<{ state: StateUsage[]; requests: RequestUsage[]; stateHeapBytes: number }> {
     const image = await this.#latestImage(context, 'describe-configs');
     const state = this.#options.admission.statePools.usage().slice(0, maxUsageEntries);
-    return { state, stateHeapBytes: stateHeapBytes(image) };
+    const requests = this.#options.admission.quotas.usage(maxUsageEntries);
+    return { state, requests, stateHeapBytes: stateHeapBytes(image) };
   }
 
   async #latestImage(context: RequestContext, operation: Operation): Promise<MetadataImage> {

@@ -67,7 +67,7 @@ export class FetchApi {
       return entries.map((entry) =>
         entry instanceof PartitionReader ? entry.emptyResult(false) : entry,
       );
-    const rate = quota.bytesPerSecond(principal);
+    const rate = quota.perSecond(principal);
     // A response holds at most a second's worth, so that records flow evenly.
     const fetchLimits = Number.isFinite(rate)
       ? {

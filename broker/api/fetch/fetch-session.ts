@@ -182,7 +182,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
       const targetBytes = Math.min(
         limits.targetRpcMessageBytes,
         this.#maxMessageBytes,
-        this.#options.admission.quotas.fetch.bytesPerSecond(this.#principal),
+        this.#options.admission.quotas.fetch.perSecond(this.#principal),
       );
       const message =
         this.#notices.length > 0 ? this.#takeNotices(targetBytes) : this.#readMessage(targetBytes);

@@ -172,7 +172,7 @@ export class PlainRecordsApi {
         'OVERLOADED',
         `principal "${principal.name}" is over its fetch quota, and the request cannot wait any longer; retry later`,
       );
-    const maxBytes = Math.min(request.maxBytes, quota.bytesPerSecond(principal));
+    const maxBytes = Math.min(request.maxBytes, quota.perSecond(principal));
     const results = await leaders.fetch(leader, context, { ...request, maxBytes });
     quota.charge(principal, totalBatchBytes(results));
     return results.map((result, index) => {

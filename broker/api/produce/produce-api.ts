@@ -297,7 +297,14 @@ export class ProduceApi {
         obstacle = this.#appendRemaining(plan, request);
       } while (obstacle !== undefined);
     };
-    if (this.#validationQueue.tryAdd(plan.writer.connection, estimateRequestBytes(request), finish))
+    if (
+      this.#validationQueue.tryAdd(
+        plan.writer.connection,
+        estimateRequestBytes(request),
+        finish,
+        plan.writer.principal,
+      )
+    )
       return;
     plan.isOverloaded = true;
     this.#appendRemaining(plan, request);

@@ -37,9 +37,14 @@ export class ValidationQueue {
   }
 
   /** Runs `task`, which must not reject, after the connection's earlier ones. Returns false if full. */
-  tryAdd(connection: string, bytes: number, task: () => Promise<void>): boolean {
-    const account = this.#budget.open(connection);
-    if (this.#budget.isFull || account.connectionUsed >= this.#budget.limit / 2) return false;
+  tryAdd(
+    connection: string,
+    bytes: number,
+    task: () => Promise<void>,
+    principal?: { readonly name: string },
+  ): boolean {
+    const account = this.#budget.open(connection, principal);
+    if (!account.hasRoom || account.connectionUsed >= this.#budget.limit / 2) return false;
     account.charge(bytes);
     const tail: Promise<void> = Promise.resolve(this.#tails.get(connection)).then(async () => {
       if (this.#slice.isExhausted) await this.#slice.yield();

@@ -112,7 +112,7 @@ export class DeliveryApi {
       maxRecords: Math.min(request.maxRecords, maxReceivedRecords),
       maxBytes: Math.max(
         1,
-        Math.min(request.maxBytes, maxReceivedBytes, quota.bytesPerSecond(principal)),
+        Math.min(request.maxBytes, maxReceivedBytes, quota.perSecond(principal)),
       ),
       waitMs: deadlineMs - clock.now(),
     };

@@ -122,6 +122,7 @@ function lacksRequiredCertificate(config: NodeConfig, caller: HttpCaller): boole
 export interface MetricsView {
   readonly key: string;
   readonly isVisible: SeriesFilter;
+  readonly principal?: string;
 }
 
 /** The metric labels whose values are the names of resources. */
@@ -156,6 +157,7 @@ export function metricsAccessCheck(
     const principal = await admit(config, access, caller);
     const seesNames = !lacksRequiredCertificate(config, caller);
     return {
+      principal: principal.name,
       key: seesNames ? `${principal.host} ${permissionsKey(principal)}` : '',
       isVisible: (labels) =>
         (labels['principal'] === undefined || seesNames) &&

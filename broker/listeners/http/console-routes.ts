@@ -6,6 +6,8 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+import { slotOf } from '../../../proto/runtime/node/connection-limits.ts';
 import type { ClientPool } from '../../console/client-pool.ts';
 import { createGroupsReader, readGroups } from '../../console/group-pages.ts';
 import type { LiveFeed, Viewer } from '../../console/live-feed.ts';
@@ -64,6 +66,7 @@ type ApiHandler = (
 
 const maxFormBytes = 1024 * 1024;
 const maxOperations = 16;
+const maxFeeds = 32;
 const operationTimeoutMs = 6_000;
 
 export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions): void {
@@ -84,6 +87,7 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
         // Handlers clean up when the connection closes, which it may have done during the login.
         if (request.socket.destroyed)
           throw new HighwaterError('CANCELLED', 'the browser has disconnected');
+        slotOf(request.socket)?.claim(principal.name);
         beginActivity(`console ${path}`, principal.name);
         await handler(request, response, principal);
       } catch (caught) {
@@ -117,8 +121,9 @@ export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions):
   apiRoute('/api/usage', (_request, response, principal) =>
     sendJson(response, 200, options.feed.usage(viewerOf(access, principal))),
   );
+  const feeds = new MemoryBudget(maxFeeds);
   apiRoute('/api/live', (request, response, principal) =>
-    streamFeed(options, principal, request, response),
+    streamFeed(options, feeds, principal, request, response),
   );
   apiRoute('/api/records', async (request, response, principal) => {
     const signal = closeSignal(response);
@@ -142,14 +147,15 @@ function operationHandlers(
   inspector: BatchInspector,
   clientFor: (request: IncomingMessage, principal: Principal) => Promise<Client>,
 ): (operation: Operation) => ApiHandler {
-  let inFlight = 0;
+  const inFlight = new MemoryBudget(maxOperations);
   return (operation) => async (request, response, principal) => {
-    if (inFlight >= maxOperations)
+    const account = inFlight.open(principal.name, principal);
+    if (!account.hasRoom)
       throw new HighwaterError(
         'OVERLOADED',
         `the web console is already handling ${maxOperations} requests; try again`,
       );
-    inFlight++;
+    account.charge(1);
     const cancel = new AbortController();
     response.once('close', () => cancel.abort());
     // Readers have no timeout. Other calls get time to report their own, which says more.
@@ -178,7 +184,7 @@ function operationHandlers(
       );
     } finally {
       timer.cancel();
-      inFlight--;
+      account.close();
     }
   };
 }
@@ -213,11 +219,13 @@ function viewerOf({ authorizer }: AccessControl, principal: Principal): Viewer {
 /** Streams server-sent events until the browser disconnects or its permissions change. */
 function streamFeed(
   { feed, access }: ConsoleRoutesOptions,
+  feeds: MemoryBudget,
   principal: Principal,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
-  if (!feed.hasCapacity)
+  const account = feeds.open(principal.name, principal);
+  if (!account.hasRoom)
     throw new HighwaterError(
       'OVERLOADED',
       "too many browsers are connected to this node's web console",
@@ -229,11 +237,13 @@ function streamFeed(
   });
   // A HEAD response is only sent when it ends, which a subscribed stream never does.
   if (request.method === 'HEAD') return void response.end();
+  account.charge(1);
   const unsubscribe = feed.subscribe(response, viewerOf(access, principal));
   const unwatch = access.watch(principal, httpCredentials(request.headers), () =>
     response.destroy(),
   );
   request.once('close', () => {
+    account.close();
     unwatch();
     unsubscribe();
   });

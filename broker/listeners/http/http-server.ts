@@ -16,7 +16,8 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { limitConnections } from '../../../proto/runtime/node/connection-limits.ts';
+import { limitConnections, slotOf } from '../../../proto/runtime/node/connection-limits.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import {
   formatSubject,
   type PresentedCertificate,
@@ -48,7 +49,6 @@ export interface HttpLimits {
   readonly idleTimeoutMs: number;
 }
 
-/** One client must not use up all connections: failing health checks make the node look dead. */
 export const defaultHttpLimits: HttpLimits = {
   maxConnections: 512,
   maxConnectionsPerAddress: 128,
@@ -84,7 +84,12 @@ export function createHttpServer(
   const server =
     tls === undefined ? createServer(serverOptions, listener) : createHttpsServer(tls, listener);
   server.timeout = httpLimits.idleTimeoutMs;
-  const connections = limitConnections(server, { ...httpLimits, name: 'http', logger });
+  const connections = limitConnections(server, {
+    ...httpLimits,
+    name: 'http',
+    logger,
+    clock: nodeClock,
+  });
   return {
     route: (path, handler) => void routes.set(path, handler),
     listen: (host, port) =>
@@ -103,7 +108,7 @@ export function createHttpServer(
       new Promise((resolve) => {
         server.close(() => resolve());
         // This includes connections in a TLS handshake, which the HTTP layer does not track yet.
-        for (const connection of connections) connection.destroy();
+        connections.closeAll();
       }),
   };
 }
@@ -176,6 +181,8 @@ async function dispatch(
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
+  // A probe that reuses its connection must not meet the deadline in the middle of a request.
+  if (slotOf(request.socket)?.isOverdue) response.setHeader('connection', 'close');
   const path = requestPath(request);
   const handler = findHandler(routes, path);
   const methods = path.startsWith(actionsPath) ? ['POST'] : ['GET', 'HEAD'];

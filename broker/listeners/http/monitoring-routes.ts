@@ -3,6 +3,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import { slotOf } from '../../../proto/runtime/node/connection-limits.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { NodeReadiness } from '../../cluster/readiness.ts';
 import type { MetricsRegistry } from '../../metrics/registry.ts';
@@ -39,6 +40,8 @@ export function serveProbes(
 export interface ScrapeResult {
   readonly status: number;
   readonly text: string;
+  /** Set if the caller has signed in. */
+  readonly principal?: string | undefined;
 }
 
 /** Renders the metrics that a caller may see. */
@@ -59,14 +62,15 @@ export function createScrape(
       const error = HighwaterError.from(caught);
       return { status: toHttpStatus(error), text: `${error.message}\n` };
     }
-    return { status: 200, text: await render(view) };
+    return { status: 200, text: await render(view), principal: view.principal };
   };
 }
 
 /** Adds `/metrics`. */
 export function serveMetrics(server: HttpServer, scrape: Scrape): void {
   server.route('/metrics', async (request, response) => {
-    const { status, text } = await scrape(describeCaller(request));
+    const { status, text, principal } = await scrape(describeCaller(request));
+    if (principal !== undefined) slotOf(request.socket)?.claim(principal);
     if (status !== 200) return sendText(response, status, text);
     response
       .writeHead(200, { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' })

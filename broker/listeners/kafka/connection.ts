@@ -77,13 +77,14 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #large: LargeRequest | undefined;
   #inFlightBytes = 0;
   #isScheduled = false;
+  #dropScheduled: (() => void) | undefined;
   #isAdvancing = false;
   /** When a request last began to arrive or completed, or a response was last written. */
   #progressAtMs: number;
 
   constructor(socket: ByteSocket, options: ConnectionOptions) {
     const { remote } = socket;
-    const { clock, requestBudget, responseBudget, schedule } = options;
+    const { clock, requestBudget, responseBudget, scheduler, slot } = options;
     this.#socket = socket;
     this.#options = options;
     this.host = remote.slice(0, remote.lastIndexOf(':'));
@@ -93,7 +94,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#dispatcher = new Dispatcher(options, this, {
       connection: remote,
       listener: socket.listener,
-      soon: (callback) => clock.soon(() => schedule(callback)),
+      soon: (callback) => clock.soon(() => scheduler.resume(this.sasl.payer, callback)),
     });
     const evict = (): void =>
       this.#close(
@@ -102,9 +103,9 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
           'the memory for clients is full, and this connection used the most',
         ),
       );
-    this.#receivedMemory = requestBudget.open(remote, evict);
-    this.#inFlightMemory = requestBudget.open(remote, evict);
-    this.#responseMemory = responseBudget.open(remote, evict);
+    this.#receivedMemory = requestBudget.open(remote, slot, evict);
+    this.#inFlightMemory = requestBudget.open(remote, slot, evict);
+    this.#responseMemory = responseBudget.open(remote, slot, evict);
     this.sasl = new SaslSession(options, socket, this.closed);
     this.#throttle = options.admission.quotas.produce.createThrottle(() => {
       this.#progressAtMs = clock.now();
@@ -188,7 +189,12 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#readFrame();
     while (!this.#isScheduled && this.#canStart && this.#isWithinQuota) {
       this.#isScheduled = true;
-      this.#options.schedule(this.#onScheduled);
+      const bytes = this.#waiting?.frame.length ?? 0;
+      this.#dropScheduled = this.#options.scheduler.start(
+        this.sasl.payer,
+        bytes,
+        this.#onScheduled,
+      );
       this.#readFrame();
     }
     const { largeRequests } = this.#options;
@@ -222,6 +228,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     const bytes = this.#frames.declaredBytes;
     const isComplete = (): boolean => this.#waiting !== undefined || this.#inFlight.length > 0;
     this.#large = {
+      principal: this.#options.slot.name,
       bytes,
       receivedBytes: () => (isComplete() ? bytes : this.#frames.receivedBytes),
       onGranted: () => {
@@ -317,6 +324,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     // The client is waiting for the broker, and requests have their own deadlines.
     if (
       this.#inFlight.length > 0 ||
+      this.#isScheduled ||
       this.#throttle.isWaiting ||
       this.#options.largeRequests.isWaiting(this.#large)
     )
@@ -357,6 +365,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     if (this.#state === 'closed') return;
     this.#state = 'closed';
     this.#waiting = undefined;
+    this.#dropScheduled?.();
     this.#frames.clear();
     this.#inFlight.clear();
     this.#releaseReservation();

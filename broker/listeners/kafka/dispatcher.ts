@@ -19,12 +19,13 @@ import { limits } from '../../../proto/model/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
+import type { Payer } from '../../../proto/runtime/socket.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
 import { itemsPerTurn, nextTurn, type RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import { encodeVersionFallback } from './api-versions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
-import type { SaslOptions } from './sasl-session.ts';
+import type { SaslOptions, SaslSession } from './sasl-session.ts';
 
 export interface DispatcherOptions extends SaslOptions {
   readonly router: KafkaRouter;
@@ -56,6 +57,8 @@ type Origin = Pick<IncomingRequest, 'connection' | 'listener' | 'soon'>;
 const defaultTimeoutMs = 30_000;
 /** A longer timer would overflow and fire at once. */
 const maxTimeoutMs = 2 ** 31 - 1;
+/** As in Kafka. A client that pauses longer would not notice that its quota was raised. */
+const maxThrottleTimeMs = 1_000;
 const bytesPerElement = 96;
 const unauthenticated: Principal = { name: 'unauthenticated', roles: [], host: '' };
 
@@ -104,7 +107,7 @@ export class Dispatcher {
       : this.#runAlone(call, reader.elementCount > itemsPerTurn ? handleInTurns : handle);
     return {
       decodedBytes: bytesPerElement * reader.elementCount,
-      response: response.then(responseEncoder(route.api, header)),
+      response: response.then(responseEncoder(route.api, header, sasl)),
     };
   }
 
@@ -164,6 +167,7 @@ export class Dispatcher {
     const timeoutMs = Math.min(handler.timeoutMs?.(request) ?? defaultTimeoutMs, maxTimeoutMs);
     const start = (context: RequestContext): Promise<Response> =>
       run({ ...context, peer, version: header.version, clientId: header.clientId ?? '' });
+    if (!handler.isPublic) peer.sasl.requireSlot();
     if (credentials !== undefined)
       return admission.serve(
         `Kafka/${api.name}`,
@@ -229,9 +233,16 @@ function bareFrame(message: Buffer): Uint8Array[] {
 }
 
 /** A separate function, so that the closure cannot retain the request. */
-function responseEncoder(api: KafkaApi, header: RequestHeader) {
+function responseEncoder(api: KafkaApi, header: RequestHeader, sasl: SaslSession) {
   return (response: Response): Uint8Array[] =>
-    response === undefined ? [] : encodeResponse(api, header, response);
+    response === undefined ? [] : encodeResponse(api, header, withThrottleTime(response, sasl));
+}
+
+/** Tells a client how long its request-time quota will hold back its next request. */
+function withThrottleTime(response: ResponseOf<KafkaApi>, sasl: SaslSession): ResponseOf<KafkaApi> {
+  const throttleTimeMs = Math.floor(Math.min(sasl.requestDelayMs(), maxThrottleTimeMs));
+  if (throttleTimeMs === 0 || throttleTimeMs < Number(response['throttleTimeMs'])) return response;
+  return { ...response, throttleTimeMs };
 }
 
 function unsupported({ apiKey, version }: RequestHeader, route: Route | undefined): HighwaterError {

@@ -22,6 +22,7 @@ export class KafkaListener implements SocketProtocol {
   constructor(options: DispatcherOptions) {
     this.#options = options;
     this.#largeRequests = new LargeRequests(options.clock);
+    options.admission.traffic.largeRequestBytes = () => this.#largeRequests.usage();
     this.#logger = new RateLimitedLogger(options.logger, options.clock, { windowMs: 10_000 });
   }
 

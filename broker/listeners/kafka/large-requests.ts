@@ -2,14 +2,15 @@
  * The memory for produce requests that are too large for the budget that all clients share. That
  * budget evicts its largest user, so a few of them would keep evicting each other.
  *
- * A request reserves its whole size at once, in arrival order, so one that has been granted can
- * always complete. While others wait, a holder that makes too little progress loses its reservation.
+ * A request reserves its whole size at once, so one that has been granted can always complete.
+ * Principals take turns. While others wait, a holder that makes too little progress loses its reservation.
  */
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 
 export interface LargeRequest {
   readonly bytes: number;
+  readonly principal: string;
   receivedBytes(): number;
   onGranted(): void;
   /** The request has lost its reservation, because it was slow to arrive or to complete. */
@@ -20,8 +21,8 @@ const checkIntervalMs = 2000;
 
 export class LargeRequests {
   readonly #clock: Clock;
-  /** Oldest first. */
-  readonly #waiting = new Set<LargeRequest>();
+  /** By principal, in the order of their turns. Each set is oldest first, and never empty. */
+  readonly #waiting = new Map<string, Set<LargeRequest>>();
   /** The granted requests, each with the timer of its next progress check. */
   readonly #granted = new Map<LargeRequest, Timer>();
   #freeBytes: number = limits.maxKafkaLargeRequestsBytes;
@@ -30,8 +31,15 @@ export class LargeRequests {
     this.#clock = clock;
   }
 
+  /** The bytes of the requests that have a reservation, and of those that wait for one. */
+  usage(): { reserved: number; waiting: number } {
+    let waiting = 0;
+    for (const own of this.#waiting.values()) for (const { bytes } of own) waiting += bytes;
+    return { reserved: limits.maxKafkaLargeRequestsBytes - this.#freeBytes, waiting };
+  }
+
   isWaiting(request: LargeRequest | undefined): boolean {
-    return request !== undefined && this.#waiting.has(request);
+    return request !== undefined && this.#waiting.get(request.principal)?.has(request) === true;
   }
 
   isGranted(request: LargeRequest | undefined): boolean {
@@ -40,22 +48,27 @@ export class LargeRequests {
 
   /** Queues the request. It may be granted before this returns. */
   reserve(request: LargeRequest): void {
-    this.#waiting.add(request);
+    const own = this.#waiting.get(request.principal) ?? new Set();
+    this.#waiting.set(request.principal, own.add(request));
     this.#grant();
   }
 
   /** Frees the request's reservation or its place in the queue. Idempotent. */
   release(request: LargeRequest): void {
-    this.#waiting.delete(request);
+    const own = this.#waiting.get(request.principal);
+    if (own?.delete(request) && own.size === 0) this.#waiting.delete(request.principal);
     this.#granted.get(request)?.cancel();
     if (this.#granted.delete(request)) this.#freeBytes += request.bytes;
     this.#grant();
   }
 
   #grant(): void {
-    for (const request of this.#waiting) {
-      if (request.bytes > this.#freeBytes) return;
-      this.#waiting.delete(request);
+    for (const [principal, own] of this.#waiting) {
+      const [request] = own;
+      if (request === undefined || request.bytes > this.#freeBytes) return;
+      own.delete(request);
+      this.#waiting.delete(principal);
+      if (own.size > 0) this.#waiting.set(principal, own);
       this.#freeBytes -= request.bytes;
       this.#watch(request);
       request.onGranted();

@@ -9,7 +9,13 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { SaslMechanism } from '../../../proto/model/users.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import type { ByteSocket } from '../../../proto/runtime/socket.ts';
+import {
+  type ByteSocket,
+  type ConnectionSlot,
+  claimSlot,
+  type Payer,
+  type PortResources,
+} from '../../../proto/runtime/socket.ts';
 import type { Admission } from '../../api/admission.ts';
 import { hostOf } from '../../security/access-control.ts';
 import type { Credentials, Login, Principal } from '../../security/authenticator.ts';
@@ -39,16 +45,17 @@ interface Exchange {
 const failureDelayMs = 100;
 
 export class SaslSession {
-  readonly #options: SaslOptions;
+  readonly #options: SaslOptions & PortResources;
   readonly #policy: AuthenticationPolicy;
   readonly #remote: string;
   readonly #closed: AbortSignal;
   #credentials: Credentials | undefined;
   #principal: Principal | undefined;
   #exchange: Exchange | undefined;
+  #payer: Payer | undefined;
 
   constructor(
-    options: SaslOptions,
+    options: SaslOptions & PortResources,
     { remote, certificateSubject, listener }: ByteSocket,
     closed: AbortSignal,
   ) {
@@ -58,7 +65,28 @@ export class SaslSession {
     this.#closed = closed;
     const credentials = { headers: {}, certificateSubject, listener };
     this.#principal = options.admission.tryIdentify(credentials, remote);
-    if (this.#principal !== undefined) this.#credentials = credentials;
+    if (this.#principal === undefined) return;
+    this.#credentials = credentials;
+    this.#payer = options.admission.quotas.payerOf(this.#principal);
+    // If this is refused, the client may still sign in as another principal.
+    this.#options.slot.claim(this.#principal.name);
+  }
+
+  get payer(): Payer | undefined {
+    return this.#payer;
+  }
+
+  /** How long the principal's request-time quota will delay its next request. */
+  requestDelayMs(): number {
+    if (this.#payer?.delayMs() === undefined) return 0;
+    // Restarting the charge settles the time that the current request has used so far.
+    this.#options.scheduler.charge(this.#payer);
+    return this.#payer.delayMs() ?? 0;
+  }
+
+  /** Throws OVERLOADED if the listener has no room for this connection. */
+  requireSlot(): void {
+    if (this.#principal !== undefined) claimSlot(this.#options.slot, this.#principal.name);
   }
 
   /** The principal that last authenticated. For quotas only, because it may since have been revoked. */
@@ -164,6 +192,8 @@ export class SaslSession {
       connection: this.#remote,
       connectionClosed: this.#closed,
     });
+    this.requireSlot();
+    this.#payer = admission.quotas.payerOf(this.#principal);
     this.#credentials = credentials;
   }
 }

@@ -91,7 +91,8 @@ async function mergeReadiness(shards: readonly Shard[]): Promise<string[]> {
 /** Each shard checks the caller's access itself, since the supervisor knows no users or ACLs. */
 async function scrapeShards(shards: readonly Shard[], caller: HttpCaller): Promise<ScrapeResult> {
   const results = await Promise.all(shards.map((shard) => shard.scrape(caller)));
-  if (!results.some((result) => result?.status === 200))
+  const served = results.find((result) => result?.status === 200);
+  if (served === undefined)
     return (
       results.find((result) => result !== undefined) ?? { status: 503, text: 'no shard responds\n' }
     );
@@ -108,5 +109,5 @@ async function scrapeShards(shards: readonly Shard[], caller: HttpCaller): Promi
     const reported = result?.status === 200 ? result.text : 'highwater_ready 0\n';
     texts.set(nodeId, reported + (await own.render()));
   }
-  return { status: 200, text: mergeMetrics(texts) };
+  return { ...served, text: mergeMetrics(texts) };
 }

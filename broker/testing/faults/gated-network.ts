@@ -98,6 +98,10 @@ class GatedWire implements Wire {
     this.#wire.write(parts, written);
   }
 
+  onIdentified(peer: string): void {
+    this.#wire.onIdentified?.(peer);
+  }
+
   end(): void {
     this.#detach();
     this.#wire.end();

@@ -204,6 +204,11 @@ export const quotaSetCommand: Command = {
       description: 'Open connections per broker. 0 removes the limit.',
     },
     {
+      name: 'request-time',
+      value: 'PERCENT',
+      description: "Share of each broker's time, such as 20 or 0.5. 0 removes the limit.",
+    },
+    {
       name: 'state',
       value: 'PERCENT',
       description:
@@ -221,10 +226,11 @@ export const quotaSetCommand: Command = {
       produceBytesPerSecond: sizeOption(context, 'produce'),
       fetchBytesPerSecond: sizeOption(context, 'fetch'),
       connections: integerOption(context, 'connections', 0),
+      requestPercentage: percentageOption(context, 'request-time'),
       statePercentage: integerOption(context, 'state', 0),
     };
     if (!hasLimits(quota))
-      throw new UsageError('expected --produce, --fetch, --state or --connections');
+      throw new UsageError('expected --produce, --fetch, --request-time, --state or --connections');
     return withClient(context, async ({ admin }) => {
       await admin.quotas.set(principal, quota, { signal: context.signal });
       context.output.result(`Set the quota of ${principal}.`, { principal, ...quota });
@@ -248,25 +254,52 @@ export const quotaListCommand: Command = {
 };
 
 export const quotaUsageCommand: Command = {
-  options: clusterOptions,
-  examples: ['highwater quota usage'],
+  options: [
+    { name: 'requests', description: 'Show request time and connections instead of state.' },
+    ...clusterOptions,
+  ],
+  examples: ['highwater quota usage', 'highwater quota usage --requests'],
   run: (context) =>
     withClient(context, async ({ admin }) => {
       const options = { signal: context.signal };
       const { brokers } = await admin.describeCluster(options);
-      const reports = brokers
-        .filter(({ state }) => state !== 'fenced')
-        .map(async ({ nodeId }) =>
-          (await admin.quotas.usage(nodeId, options)).state.map((entry) => ({
-            ...entry,
+      const reports = await Promise.all(
+        brokers
+          .filter(({ state }) => state !== 'fenced')
+          .map(async ({ nodeId }) => ({
             broker: nodeId,
-            usedPercent: Math.round(100 * usedRatio(entry)),
+            ...(await admin.quotas.usage(nodeId, options)),
           })),
-        );
-      context.output.rows(
-        ['principal', 'kind', 'broker', 'bytes', 'pool', 'poolBytes', 'limitBytes', 'usedPercent'],
-        (await Promise.all(reports)).flat().sort((a, b) => usedRatio(b) - usedRatio(a)),
       );
+      if (context.has('requests'))
+        context.output.rows(
+          ['principal', 'broker', 'requestPercentage', 'requestMs', 'connections'],
+          reports
+            .flatMap(({ broker, requests }) => requests.map((entry) => ({ ...entry, broker })))
+            .sort((a, b) => b.requestPercentage - a.requestPercentage),
+        );
+      else
+        context.output.rows(
+          [
+            'principal',
+            'kind',
+            'broker',
+            'bytes',
+            'pool',
+            'poolBytes',
+            'limitBytes',
+            'usedPercent',
+          ],
+          reports
+            .flatMap(({ broker, state }) =>
+              state.map((entry) => ({
+                ...entry,
+                broker,
+                usedPercent: Math.round(100 * usedRatio(entry)),
+              })),
+            )
+            .sort((a, b) => usedRatio(b) - usedRatio(a)),
+        );
       return exitCodes.ok;
     }),
 };
@@ -359,4 +392,13 @@ function sizeOption(context: CommandContext, name: string): number | undefined {
   return text === undefined
     ? undefined
     : parseInteger(toBaseUnit(text, 'bytes', `--${name}`), `--${name}`, 0);
+}
+
+function percentageOption(context: CommandContext, name: string): number | undefined {
+  const text = context.option(name);
+  if (text === undefined) return undefined;
+  if (/^\d+(\.\d+)?%?$/.test(text)) return Number.parseFloat(text);
+  throw new UsageError(
+    `--${name} ${JSON.stringify(text)}: expected a percentage such as 20 or 0.5`,
+  );
 }

@@ -218,6 +218,11 @@ function Quotas() {
       (percent) => `${percent}%`,
     ),
     numberColumn('Connections', (quota) => quota.connections),
+    numberColumn(
+      'Request time',
+      (quota) => quota.requestPercentage,
+      (share) => `${share}%`,
+    ),
     { title: 'Actions', cell: (quota) => <SetQuota quota={quota} reload={reload} /> },
   ];
   return (
@@ -241,6 +246,7 @@ const quotaFields = [
   ['fetchBytesPerSecond', 'Bytes read per second'],
   ['statePercentage', 'Share of state in percent'],
   ['connections', 'Connections'],
+  ['requestPercentage', 'Request time, in percent'],
 ] as const;
 
 function SetQuota({ quota, reload }: Reloadable & { readonly quota?: QuotaView }) {
@@ -261,7 +267,12 @@ function SetQuota({ quota, reload }: Reloadable & { readonly quota?: QuotaView }
       </Field>
       {quotaFields.map(([name, label]) => (
         <Field key={name} label={label}>
-          <input name={name} type="number" min={1} defaultValue={String(quota?.[name] ?? '')} />
+          <input
+            name={name}
+            type="number"
+            {...(name === 'requestPercentage' ? { min: 0.001, step: 'any' } : { min: 1 })}
+            defaultValue={String(quota?.[name] ?? '')}
+          />
         </Field>
       ))}
       <p class="muted">Limits apply on each broker. An empty field removes its limit.</p>

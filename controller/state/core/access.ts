@@ -76,12 +76,14 @@ export function decideQuota(
     produceBytesPerSecond: merge('produceBytesPerSecond'),
     fetchBytesPerSecond: merge('fetchBytesPerSecond'),
     connections: merge('connections'),
+    requestPercentage: merge('requestPercentage'),
     statePercentage: merge('statePercentage'),
   };
   const isNew = before === undefined && hasLimits(quota);
   const error =
     validatePrincipal(principal) ??
     checkStatePercentage(quota) ??
+    checkRequestPercentage(quota) ??
     checkCount('quotas', image.quotas.size + Number(isNew));
   return (
     rejection(error) ?? decided(undefined, validateOnly ? [] : [record('quotaChanged', quota)])
@@ -96,6 +98,13 @@ function checkStatePercentage({ statePercentage = 0 }: QuotaLimits): string | un
   return statePercentage > 100
     ? `invalid state quota ${statePercentage}%; expected 1 to 100`
     : undefined;
+}
+
+/** Values over 100 have no effect, but are usual in Kafka, where they count several threads. */
+function checkRequestPercentage({ requestPercentage = 100 }: QuotaLimits): string | undefined {
+  return Number.isFinite(requestPercentage) && requestPercentage >= 0.001
+    ? undefined
+    : `invalid request quota ${requestPercentage}%; expected a number from 0.001`;
 }
 
 function checkCount(noun: string, count: number): string | undefined {

@@ -92,6 +92,7 @@ function listen(
     maxConnectionsPerAddress: limits.maxLinkConnectionsPerAddress,
     ...bounds,
     name: 'link',
+    clock,
     logger,
   });
   const handshakes = trackHandshakes(server);

@@ -1,6 +1,7 @@
 /** Adapts a TCP or TLS socket to `Wire` and maps socket errors to close reasons. */
 import type { OnReadOpts, Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
+import { slotOf } from '../../runtime/node/connection-limits.ts';
 import type { Wire, WireCloseReason, WireHandlers } from '../wire.ts';
 
 /** Read size when no large payload is being filled. */
@@ -60,6 +61,10 @@ export class TcpWire implements Wire {
   opened(): void {
     this.#isOpen = true;
     this.#handlers?.onOpen();
+  }
+
+  onIdentified(peer: string): void {
+    slotOf(this.#socket)?.claim(peer);
   }
 
   write(parts: readonly Uint8Array[], written: () => void): void {

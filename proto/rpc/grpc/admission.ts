@@ -1,20 +1,22 @@
 /**
- * Authenticates calls by their headers, before any message is read (rule F24), and limits what
- * unauthenticated clients can cost.
+ * Authenticates calls by their headers, before any message is read (rule F24), and limits how many
+ * a client can start and keep open.
  *
- * They may call only the health service, because probes carry no credentials. Even a rejected call
+ * Without credentials, as in a probe, only the health service may be called. Even a rejected call
  * takes about 0.1 ms to set up, and Node reads every connection before it runs a timer. Headers
  * cannot be deferred, so a connection that floods the server with calls is closed (rule F35).
  *
- * Invariant: flood protection never closes a connection that has made an authenticated call, or one
+ * Invariant: flood protection never closes a connection because of another principal's calls, or one
  * that starts a single call per tick, as a probe does.
  */
 
+import { HighwaterError } from '../../model/errors.ts';
 import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { type BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 import { RateLimitedLogger } from '../../runtime/rate-limited-logger.ts';
+import { type ConnectionSlot, claimSlot, type Payer } from '../../runtime/socket.ts';
 import type { IncomingCall } from '../transport.ts';
 import { healthCheck, healthWatch } from './health.ts';
 import type { ServerHttp2Stream } from './shims/server-internals.ts';
@@ -23,40 +25,64 @@ import type { ServerHttp2Stream } from './shims/server-internals.ts';
  * Throws the error to reject the call with if it lacks valid credentials. If it returns a promise,
  * the call waits for that, and the function must limit how many do.
  */
-export type AuthenticateCall = (call: IncomingCall) => unknown;
+export type AuthenticateCall = (call: IncomingCall) => Payer | Promise<Payer>;
 
 interface AdmissionOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly authenticate: AuthenticateCall | undefined;
+  readonly maxCalls: number;
   /** Called when there are too many unauthenticated health calls and eviction begins. */
   readonly onOverflow: (remote: string) => void;
 }
 
 type Session = NonNullable<ServerHttp2Stream['session']>;
 
+/** An admitted call. Its account must be charged one unit while it is open. */
+export interface AdmittedCall {
+  /** Undefined for a health call without credentials, or on a server that asks for none. */
+  readonly payer: Payer | undefined;
+  readonly isAuthenticated: boolean;
+  readonly account: BudgetAccount;
+}
+
+interface Connection {
+  readonly slot: ConnectionSlot;
+  isTrusted: boolean;
+}
+
 export class CallAdmission {
   readonly #clock: Clock;
   readonly #logger: RateLimitedLogger;
   readonly #authenticate: AuthenticateCall | undefined;
   /** Open unauthenticated calls, at one unit each. */
-  readonly #slots: MemoryBudget;
-  readonly #authenticated = new WeakSet<Session>();
+  readonly #healthCalls: MemoryBudget;
+  /** The other open calls. */
+  readonly #calls: MemoryBudget;
+  readonly #connections = new WeakMap<Session, Connection>();
   readonly #closeSignals = new WeakMap<Session, AbortSignal>();
-  /** Calls started in this tick by each unauthenticated connection. */
-  readonly #callsBySession = new Map<Session, number>();
-  #totalCalls = 0;
+  /** Calls started in this tick by each connection, and by each principal or by none (''). */
+  readonly #started = new Map<Session | string, number>();
 
-  constructor({ clock, logger, authenticate, onOverflow }: AdmissionOptions) {
+  constructor({ clock, logger, authenticate, maxCalls, onOverflow }: AdmissionOptions) {
+    this.#calls = new MemoryBudget(maxCalls);
     this.#clock = clock;
     this.#logger = new RateLimitedLogger(logger, clock, { windowMs: 60_000 });
     this.#authenticate = authenticate;
-    this.#slots = new MemoryBudget(limits.maxRpcUnauthenticatedCalls, onOverflow);
+    this.#healthCalls = new MemoryBudget(limits.maxRpcUnauthenticatedCalls, onOverflow);
+  }
+
+  onSession(session: Session, slot: ConnectionSlot): void {
+    this.#connections.set(session, { slot, isTrusted: false });
+  }
+
+  slotOf(stream: ServerHttp2Stream | undefined): ConnectionSlot | undefined {
+    return this.#connectionOf(stream)?.slot;
   }
 
   /** Must be called for every new HTTP/2 stream, including those that grpc-js rejects itself. */
   onStream({ session }: ServerHttp2Stream): void {
-    if (session === undefined || this.#authenticated.has(session)) return;
+    if (session === undefined || this.#connections.get(session)?.isTrusted) return;
     // By the next microtask, grpc-js has processed the headers and `admit` has had its chance to
     // run.
     queueMicrotask(() => this.#checkForFlood(session));
@@ -74,54 +100,74 @@ export class CallAdmission {
     return this.#closeSignals.get(session);
   }
 
-  /**
-   * Returns undefined for an authenticated call, and a promise while its credentials are being
-   * verified. For an unauthenticated health call, returns an account that must be charged one unit
-   * while the call is open. Throws for any other call.
-   */
+  /** Returns a promise while the credentials are being verified. Never refuses a health call. */
   admit(
     call: IncomingCall,
     stream: ServerHttp2Stream | undefined,
     evict: () => void,
-  ): BudgetAccount | Promise<void> | undefined {
+  ): AdmittedCall | Promise<AdmittedCall> {
     const isHealthCall = call.path === healthCheck.path || call.path === healthWatch.path;
     try {
       const result = this.#authenticate?.(call);
-      if (!(result instanceof Promise)) {
-        this.#trust(stream);
-        return undefined;
-      }
-      if (!isHealthCall) return result.then(() => this.#trust(stream));
+      if (!(result instanceof Promise)) return this.#admitFor(result, stream);
+      if (!isHealthCall) return result.then((payer) => this.#admitFor(payer, stream));
       // A probe must not wait behind a flood of logins.
       result.catch(() => undefined);
     } catch (error) {
       if (!isHealthCall) throw error;
     }
-    return this.#slots.open(call.remote, evict);
+    const account = this.#healthCalls.open(call.remote, undefined, evict);
+    return { payer: undefined, isAuthenticated: false, account };
   }
 
-  #trust(stream: ServerHttp2Stream | undefined): void {
-    if (stream?.session !== undefined) this.#authenticated.add(stream.session);
+  #admitFor(payer: Payer | undefined, stream: ServerHttp2Stream | undefined): AdmittedCall {
+    const { name = 'anonymous', isTrusted = true } = payer ?? {};
+    const connection = this.#connectionOf(stream);
+    if (connection !== undefined) {
+      claimSlot(connection.slot, name);
+      connection.isTrusted = isTrusted;
+    }
+    const account = this.#calls.open(name, payer);
+    if (account.hasRoom) return { payer, isAuthenticated: true, account };
+    throw new HighwaterError(
+      'OVERLOADED',
+      `this broker has reached its limit of ${this.#calls.limit} open calls, and principal "${name}" has ${account.connectionUsed}; start fewer at a time`,
+      { outcome: 'not-written' },
+    );
+  }
+
+  #connectionOf(stream: ServerHttp2Stream | undefined): Connection | undefined {
+    return stream?.session && this.#connections.get(stream.session);
   }
 
   #checkForFlood(session: Session): void {
-    if (this.#authenticated.has(session)) return;
-    if (this.#totalCalls++ === 0) this.#clock.soon(() => this.#endTick());
-    const calls = (this.#callsBySession.get(session) ?? 0) + 1;
-    this.#callsBySession.set(session, calls);
-    const isFlooding = limits.maxRpcUnauthenticatedCallsPerTick.some(
-      ({ total, perConnection }) => this.#totalCalls > total && calls > perConnection,
-    );
-    if (!isFlooding) return;
-    this.#logger.warn(
-      'rpc-unauthenticated-flood',
-      'Unauthenticated clients are flooding this node with calls; closing their connections.',
-    );
+    const connection = this.#connections.get(session);
+    if (connection?.isTrusted) return;
+    if (this.#started.size === 0) this.#clock.soon(() => this.#started.clear());
+    const principal = connection?.slot.name ?? '';
+    const [own, all] = [this.#count(session), this.#count(principal)];
+    const tiers =
+      principal === ''
+        ? limits.maxRpcUnauthenticatedCallsPerTick
+        : limits.maxRpcPrincipalCallsPerTick;
+    if (!tiers.some(({ total, perConnection }) => all > total && own > perConnection)) return;
+    if (principal === '')
+      this.#logger.warn(
+        'rpc-unauthenticated-flood',
+        'Unauthenticated clients are flooding this node with calls; closing their connections.',
+      );
+    else
+      this.#logger.warn(
+        'rpc-call-flood',
+        'A principal is flooding this node with calls; closing its busiest connections.',
+        { principal },
+      );
     session.destroy();
   }
 
-  #endTick(): void {
-    this.#totalCalls = 0;
-    this.#callsBySession.clear();
+  #count(key: Session | string): number {
+    const calls = (this.#started.get(key) ?? 0) + 1;
+    this.#started.set(key, calls);
+    return calls;
   }
 }

@@ -9,6 +9,7 @@ import { limits } from '../../model/limits.ts';
 import type { BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 import { formatSubject } from '../../runtime/node/tls.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
+import type { ConnectionScheduler } from '../../runtime/socket.ts';
 import { errorToStatus, type RpcStatus } from '../status.ts';
 import type {
   AcceptCall,
@@ -16,8 +17,7 @@ import type {
   ServerTransport,
   ServerTransportListener,
 } from '../transport.ts';
-import type { CallAdmission } from './admission.ts';
-import { DroppableWork, type Schedule } from './call-scheduler.ts';
+import type { AdmittedCall, CallAdmission } from './admission.ts';
 import { metadataToHeaders, statusToTrailers, toGrpcStatusCode } from './metadata.ts';
 import { CompressionFlags, type Decompress } from './shims/decompression.ts';
 import {
@@ -37,7 +37,7 @@ const enhanceYourCalm = 11;
 /** State captured from an HTTP/2 stream before grpc-js turns it into a call. */
 export interface ArrivingStream {
   readonly http2Stream: ServerHttp2Stream;
-  readonly schedule: Schedule;
+  readonly scheduler: ConnectionScheduler;
   /** Undefined if the call does not use compression. */
   readonly decompress: Decompress | undefined;
 }
@@ -62,10 +62,11 @@ export class GrpcServerTransport implements ServerTransport {
   readonly #flags = new CompressionFlags();
   readonly #direct: DirectStream | undefined;
   #listener: ServerTransportListener | undefined;
-  /** Set for an unauthenticated health call: its admission slot and the bytes it has sent. */
-  #unauthenticated: { readonly slot: BudgetAccount; bytes: number } | undefined;
-  /** The delivery that is waiting in the scheduler. There is at most one. */
-  #pendingDelivery: DroppableWork | undefined;
+  #admitted: AdmittedCall | undefined;
+  /** The bytes that a health call without credentials has sent. */
+  #unauthenticatedBytes = 0;
+  /** Drops the delivery that is waiting in the scheduler. There is at most one. */
+  #dropDelivery: (() => void) | undefined;
   /** Set by `open`, which only streams call. */
   #isStream = false;
   #hasSentHeaders = false;
@@ -77,14 +78,15 @@ export class GrpcServerTransport implements ServerTransport {
     this.#options = options;
     this.#direct = isDirectStream(options.http2Stream) ? options.http2Stream : undefined;
     const remote = (): string => call.getPeer();
-    this.#requestMemory = options.requestBudget.open(remote, () => this.#rejectOverloaded());
-    this.#responseMemory = options.responseBudget.open(remote, () => this.#abort());
+    const slot = options.admission.slotOf(options.http2Stream);
+    this.#requestMemory = options.requestBudget.open(remote, slot, () => this.#rejectOverloaded());
+    this.#responseMemory = options.responseBudget.open(remote, slot, () => this.#abort());
     // Attached after grpc-js has paused the stream, so it does not set the stream flowing.
     options.http2Stream?.on('data', (chunk) => this.#onData(chunk));
     options.http2Stream?.once('close', () => {
       this.#releaseRequests();
       this.#responseMemory.close();
-      this.#unauthenticated?.slot.close();
+      this.#admitted?.account.close();
     });
   }
 
@@ -149,39 +151,40 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   schedule(work: () => void): void {
-    if (this.#options.schedule === undefined) work();
-    else this.#options.schedule(work);
+    if (this.#options.scheduler === undefined) work();
+    else this.#options.scheduler.resume(this.#admitted?.payer, work);
   }
 
   #admit(call: IncomingCall): void {
     const { http2Stream, admission } = this.#options;
+    const reject = (error: unknown): void => this.close(errorToStatus(error));
+    let admitted: AdmittedCall | Promise<AdmittedCall>;
     try {
-      const slot = admission.admit(call, http2Stream, () => this.#abort());
-      if (slot instanceof Promise) return void this.#acceptAfter(slot, call);
-      if (slot !== undefined) this.#unauthenticated = { slot, bytes: 0 };
+      admitted = admission.admit(call, http2Stream, () => this.#abort());
     } catch (error) {
-      return this.close(errorToStatus(error));
+      return reject(error);
     }
-    this.#listener = this.#options.accept(call, this);
-    if (http2Stream !== undefined) this.#unauthenticated?.slot.charge(1);
+    // No message is read while credentials are verified, so flow control holds the client back.
+    if (admitted instanceof Promise)
+      void admitted.then((verified) => this.#accept(call, verified), reject);
+    else this.#accept(call, admitted);
   }
 
-  /** No message is read in the meantime, so flow control holds the client back. */
-  async #acceptAfter(verified: Promise<void>, call: IncomingCall): Promise<void> {
-    try {
-      await verified;
-    } catch (error) {
-      return this.close(errorToStatus(error));
-    }
-    if (!this.#isClosed) this.#listener = this.#options.accept(call, this);
+  #accept(call: IncomingCall, admitted: AdmittedCall): void {
+    if (this.#isClosed) return;
+    const { http2Stream, scheduler } = this.#options;
+    this.#admitted = admitted;
+    scheduler?.charge(admitted.payer);
+    this.#listener = this.#options.accept(call, this);
+    if (http2Stream?.destroyed === false) admitted.account.charge(1);
   }
 
   #onData(chunk: Buffer): void {
     if (this.#options.decompress !== undefined) this.#flags.scan(chunk);
     this.#requestMemory.charge(chunk.length);
-    if (this.#unauthenticated === undefined) return;
-    this.#unauthenticated.bytes += chunk.length;
-    if (this.#unauthenticated.bytes > limits.maxRpcUnauthenticatedBytes) this.#abort();
+    if (this.#admitted?.isAuthenticated !== false) return;
+    this.#unauthenticatedBytes += chunk.length;
+    if (this.#unauthenticatedBytes > limits.maxRpcUnauthenticatedBytes) this.#abort();
   }
 
   #onMessage(message: Buffer): void {
@@ -189,7 +192,7 @@ export class GrpcServerTransport implements ServerTransport {
     if (decompress === undefined || !this.#flags.take())
       return this.#dispatch(message, message.length);
     const maxBytes =
-      this.#unauthenticated === undefined
+      this.#admitted?.isAuthenticated !== false
         ? limits.maxRpcMessageBytes
         : limits.maxRpcUnauthenticatedBytes;
     decompress(message, maxBytes, () => !this.#isClosed).then(
@@ -211,21 +214,24 @@ export class GrpcServerTransport implements ServerTransport {
   #queueStreamMessage(message: Buffer, wireBytes: number): void {
     const grownBytes = Math.max(0, message.length - wireBytes);
     this.#requestMemory.charge(grownBytes);
-    this.#scheduleDelivery(() => {
+    this.#scheduleDelivery(message.length, () => {
       this.#requestMemory.release(frameHeaderBytes + wireBytes + grownBytes);
       this.#deliver(message);
     });
   }
 
-  #scheduleDelivery(deliver: () => void): void {
-    this.#pendingDelivery = new DroppableWork(deliver);
-    this.schedule(this.#pendingDelivery.run);
+  #scheduleDelivery(bytes: number, deliver: () => void): void {
+    const { scheduler } = this.#options;
+    if (scheduler === undefined) return deliver();
+    // A delivery that runs at once may itself queue the next one.
+    this.#dropDelivery =
+      scheduler.start(this.#admitted?.payer, bytes, deliver) ?? this.#dropDelivery;
   }
 
   /** Also drops the queued message, which would otherwise hold memory that nothing accounts for. */
   #releaseRequests(): void {
     this.#requestMemory.close();
-    this.#pendingDelivery?.drop();
+    this.#dropDelivery?.();
   }
 
   #deliver(message: Buffer): void {
@@ -264,7 +270,7 @@ export class GrpcServerTransport implements ServerTransport {
       this.#listener?.onHalfClose();
     };
     if (this.#isStream) setImmediate(deliver);
-    else this.#scheduleDelivery(deliver);
+    else this.#scheduleDelivery(this.#requestMemory.used, deliver);
   }
 
   #rejectOverloaded(): void {
@@ -281,7 +287,7 @@ export class GrpcServerTransport implements ServerTransport {
 
   /** Resets the stream. A status would be stuck behind responses that the client is not reading. */
   #abort(): void {
-    this.#unauthenticated?.slot.close();
+    this.#admitted?.account.close();
     this.#responseMemory.close();
     this.#isClosed = true;
     this.#reset(enhanceYourCalm);
@@ -294,6 +300,7 @@ export class GrpcServerTransport implements ServerTransport {
       path: this.#options.path,
       headers: metadataToHeaders(metadata),
       remote: this.#call.getPeer(),
+      owner: this.#options.admission.slotOf(this.#options.http2Stream),
       listener: this.#options.listener,
       connectionClosed: this.#options.admission.connectionClosed(this.#options.http2Stream),
       certificateSubject: formatSubject(this.#call.getAuthContext().sslPeerCertificate),

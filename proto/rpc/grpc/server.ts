@@ -15,6 +15,7 @@ import { limits } from '../../model/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
 import { MemoryBudget } from '../../runtime/memory-budget.ts';
+import { slotOf } from '../../runtime/node/connection-limits.ts';
 import { attachSocket } from '../../runtime/node/node-socket.ts';
 import { PortAcceptor } from '../../runtime/node/port-acceptor.ts';
 import type { ServerTls } from '../../runtime/node/tls.ts';
@@ -28,7 +29,7 @@ import type {
 import type { SocketProtocol } from '../../runtime/socket.ts';
 import { CallAcceptor, HandlerTable } from '../call-acceptor.ts';
 import { type AuthenticateCall, CallAdmission } from './admission.ts';
-import { createCallScheduler } from './call-scheduler.ts';
+import { CallScheduler } from './call-scheduler.ts';
 import type { SchemaFiles } from './descriptor-index.ts';
 import { HealthService } from './health.ts';
 import { addReflection } from './reflection.ts';
@@ -36,6 +37,7 @@ import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts'
 import { Decompressor } from './shims/decompression.ts';
 import { verifyRopeSupport } from './shims/rope.ts';
 import {
+  askToLeave,
   hookSessions,
   registerRawMethod,
   SessionTracker,
@@ -65,6 +67,7 @@ export interface GrpcServerLimits {
   readonly maxConnections?: number;
   readonly maxConnectionsPerAddress?: number;
   readonly maxStreamsPerConnection?: number;
+  readonly maxCalls?: number;
   readonly maxReceiveBytes?: number;
   readonly maxUnreadResponseBytes?: number;
   readonly maxUnaryTimeoutMs?: number;
@@ -91,13 +94,14 @@ export class GrpcServer implements RpcServer {
   readonly #requestBudget: MemoryBudget;
   readonly #responseBudget: MemoryBudget;
   readonly #admission: CallAdmission;
-  readonly #schedulerFor: ReturnType<typeof createCallScheduler>;
+  readonly #scheduler: CallScheduler;
   readonly #decompressor = new Decompressor();
   readonly #server: Server;
   #injector: ReturnType<Server['createConnectionInjector']> | undefined;
   #sharedProtocol: SocketProtocol | undefined;
   /** The HTTP/2 stream whose call grpc-js is setting up right now. */
   #arriving: ArrivingStream | undefined;
+  #hasHooks = false;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
 
@@ -114,7 +118,7 @@ export class GrpcServer implements RpcServer {
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new SessionTracker(options.clock);
-    this.#schedulerFor = createCallScheduler(
+    this.#scheduler = new CallScheduler(
       clock,
       () => this.#requestBudget.used > this.#requestBudget.limit / 2,
     );
@@ -130,6 +134,7 @@ export class GrpcServer implements RpcServer {
       clock,
       logger: this.#logger,
       authenticate: options.authenticate,
+      maxCalls: this.#overrides.maxCalls ?? limits.maxRpcCalls,
       onOverflow: (remote) => this.#logEviction('unauthenticated health calls', remote),
     });
     const listeners = [{ name: undefined, tls: options.tls }, ...(options.listeners ?? [])];
@@ -177,18 +182,24 @@ export class GrpcServer implements RpcServer {
     missing.push(
       ...hookSessions(this.#server, {
         windowBytes,
-        onSession: (session) => this.#sessions.add(session),
+        onSession: (session) => {
+          const slot = slotOf(this.#sessions.add(session) ?? session);
+          if (slot === undefined) return;
+          slot.onOverdue = () => askToLeave(session);
+          this.#admission.onSession(session, slot);
+        },
         onStream: (http2Stream, headers) => {
           this.#admission.onStream(http2Stream);
-          const schedule = this.#schedulerFor(http2Stream.session ?? http2Stream);
+          const scheduler = this.#scheduler.forConnection(http2Stream.session ?? http2Stream);
           this.#arriving = {
             http2Stream,
-            schedule,
+            scheduler,
             decompress: this.#decompressor.takeOver(headers),
           };
         },
       }),
     );
+    this.#hasHooks = !missing.includes('http2Servers');
     if (missing.length > 0) {
       this.#logger.warn(
         'rpc-limits-unavailable',
@@ -249,17 +260,22 @@ export class GrpcServer implements RpcServer {
       maxConnections: Math.ceil(maxConnections / listenerCount),
       maxConnectionsPerAddress: Math.ceil(maxConnectionsPerAddress / listenerCount),
       handshakeMs: this.#overrides.handshakeMs ?? limits.maxRpcHandshakeMs,
-      onHttp2: (socket) => this.#injector?.injectConnection(socket),
+      onHttp2: (socket) => {
+        // Without the hooks, no call could claim the slot.
+        if (!this.#hasHooks) slotOf(socket)?.claim('unknown');
+        this.#injector?.injectConnection(socket);
+      },
       onOtherProtocol: (socket) => {
         const protocol = this.#sharedProtocol;
+        const slot = slotOf(socket);
+        if (protocol === undefined || slot === undefined) return void socket.destroy();
         const resources = {
           requestBudget: this.#requestBudget,
           responseBudget: this.#responseBudget,
-          schedule: this.#schedulerFor(socket),
+          scheduler: this.#scheduler.forConnection(socket),
+          slot,
         };
-        if (protocol === undefined) socket.destroy();
-        else
-          attachSocket(socket, (accepted) => protocol.accept({ ...accepted, listener }, resources));
+        attachSocket(socket, (accepted) => protocol.accept({ ...accepted, listener }, resources));
       },
     });
   }

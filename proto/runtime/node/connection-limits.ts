@@ -1,20 +1,26 @@
 /**
- * Limits a listener's connections in total and per remote address, so that one machine cannot take
- * them all. A connection counts from the moment it is accepted, even if it never sends a byte.
+ * Limits a listener's connections in total and per remote address. A connection counts from the
+ * moment it is accepted, even if it never sends a byte or finishes its TLS handshake.
  *
- * Excess connections are closed immediately. Each flood is logged once.
+ * The limits apply to connections that have signed in. An eighth more may be open, so there is always
+ * room to sign in or to answer a probe. Invariants (S72):
+ *
+ * - A connection that has not signed in has a deadline, and never displaces one that has. When room
+ *   is needed, the oldest of the address that has the most of them is closed.
+ * - One principal may fill a listener, but then loses a connection to each principal that has fewer.
  */
+import { limits } from '../../model/limits.ts';
+import type { Clock, Timer } from '../clock.ts';
 import type { Logger } from '../logger.ts';
+import { RateLimitedLogger } from '../rate-limited-logger.ts';
+import type { ConnectionSlot } from '../socket.ts';
 
 /** The part of `net.Server` that is used here. */
-export interface Listener {
-  maxConnections: number;
-  on(event: 'connection', listener: (socket: Connection) => void): unknown;
-  /** Emitted when Node drops a connection because `maxConnections` is reached. */
-  on(event: 'drop', listener: () => void): unknown;
+interface Listener {
+  prependListener(event: 'connection', listener: (socket: Connection) => void): unknown;
 }
 
-export interface Connection {
+interface Connection {
   readonly remoteAddress?: string | undefined;
   once(event: 'close', listener: () => void): unknown;
   destroy(): unknown;
@@ -26,52 +32,219 @@ export interface ConnectionLimits {
   /** The prefix of the log event name. */
   readonly name: 'rpc' | 'link' | 'http';
   readonly logger: Logger;
+  readonly clock: Clock;
 }
 
-/** Applies the limits to new connections. Returns a live set of the open ones. */
+export interface SocketSlot extends ConnectionSlot {
+  /** Set halfway to the deadline. The protocol should then ask the client to leave. */
+  isOverdue: boolean;
+  onOverdue?: () => void;
+}
+
+interface Entry extends SocketSlot {
+  name: string;
+  readonly socket: Connection;
+  readonly address: string;
+  timer: Timer;
+}
+
+const reasons = {
+  deadline: 'Closed a connection that did not sign in in time.',
+  unauthenticated: 'Reached a connection limit; closing connections that have not signed in.',
+  displaced: 'Reached a connection limit; closing connections of the principal that has the most.',
+  refused: 'Reached a connection limit; refusing a principal that already has its share.',
+};
+type Reason = keyof typeof reasons;
+
+const noDrops = (): Record<Reason, number> => ({
+  deadline: 0,
+  unauthenticated: 0,
+  displaced: 0,
+  refused: 0,
+});
+/** How often the limits have turned a connection away in this process, by kind of port and reason. */
+export const connectionDrops = { rpc: noDrops(), link: noDrops(), http: noDrops() };
+
+const slots = new WeakMap<object, SocketSlot>();
+
+/** The slot of an accepted socket, or of the TLS socket that wraps it as its `_parent`. */
+export function slotOf(socket: object): SocketSlot | undefined {
+  return slots.get((socket as { readonly _parent?: object | null })._parent ?? socket);
+}
+
+/** Applies the limits to new connections. */
 export function limitConnections(
   server: Listener,
   options: ConnectionLimits,
-): ReadonlySet<Connection> {
-  const { maxConnections, maxConnectionsPerAddress, name, logger } = options;
-  const event = `${name}-connection-refused`;
-  const byAddress = new Map<string, number>();
-  const open = new Set<Connection>();
-  /** An address is logged again only after it has dropped to half its limit. */
-  const loggedAddresses = new Set<string>();
-  let hasLoggedFull = false;
-  const onClose = (socket: Connection, address: string): void => {
-    open.delete(socket);
-    const count = (byAddress.get(address) ?? 1) - 1;
-    if (count === 0) byAddress.delete(address);
-    else byAddress.set(address, count);
-    if (count <= maxConnectionsPerAddress / 2) loggedAddresses.delete(address);
-    if (open.size <= maxConnections / 2) hasLoggedFull = false;
-  };
-  server.maxConnections = maxConnections;
-  server.on('connection', (socket) => {
-    const address = socket.remoteAddress ?? 'unknown';
-    const count = (byAddress.get(address) ?? 0) + 1;
-    open.add(socket);
-    byAddress.set(address, count);
-    socket.once('close', () => onClose(socket, address));
-    if (count <= maxConnectionsPerAddress) return;
-    socket.destroy();
-    if (loggedAddresses.has(address)) return;
-    loggedAddresses.add(address);
-    const message = 'An address has reached its connection limit; closing its new connections.';
-    logger.warn(event, message, { address, count });
-  });
-  server.on('drop', () => {
-    if (hasLoggedFull) return;
-    hasLoggedFull = true;
-    const message = 'The listener has reached its connection limit; closing new connections.';
-    const [busiest] = [...byAddress].sort(([, a], [, b]) => b - a);
-    logger.warn(event, message, {
-      connections: open.size,
-      address: busiest?.[0],
-      count: busiest?.[1],
-    });
-  });
-  return open;
+): { closeAll(): void } {
+  const table = new ConnectionTable(options);
+  server.prependListener('connection', (socket) => table.accept(socket));
+  return table;
+}
+
+class ConnectionTable {
+  readonly #options: ConnectionLimits;
+  readonly #logger: RateLimitedLogger;
+  readonly #open = new Set<Entry>();
+  readonly #all: Scope;
+  readonly #byAddress = new Map<string, Scope>();
+
+  constructor(options: ConnectionLimits) {
+    this.#options = options;
+    this.#logger = new RateLimitedLogger(options.logger, options.clock, { windowMs: 60_000 });
+    this.#all = new Scope(options.maxConnections);
+  }
+
+  accept(socket: Connection): void {
+    const entry: Entry = {
+      name: '',
+      socket,
+      address: socket.remoteAddress ?? 'unknown',
+      isOverdue: false,
+      timer: this.#options.clock.after(limits.maxSignInMs / 2, () => this.#onOverdue(entry)),
+      claim: (principal) => principal === entry.name || this.#claim(entry, principal),
+    };
+    slots.set(socket, entry);
+    socket.once('close', () => this.#remove(entry));
+    for (const scope of this.#add(entry)) {
+      const [oldest] = scope.isOverfull ? scope.unclaimed.largest() : [];
+      if (oldest !== undefined) this.#drop(oldest, 'unauthenticated');
+    }
+  }
+
+  closeAll(): void {
+    for (const { socket } of this.#open) socket.destroy();
+  }
+
+  #onOverdue(entry: Entry): void {
+    entry.timer = this.#options.clock.after(limits.maxSignInMs / 2, () =>
+      this.#drop(entry, 'deadline'),
+    );
+    entry.isOverdue = true;
+    entry.onOverdue?.();
+  }
+
+  #claim(entry: Entry, principal: string): boolean {
+    // A closed connection takes no room, and may have left writes that need no response.
+    if (!this.#open.has(entry)) return true;
+    if (
+      entry.name === '' &&
+      !this.#scopesOf(entry).every((scope) => this.#makeRoom(scope, principal))
+    ) {
+      this.#report('refused', entry.address, principal);
+      return false;
+    }
+    this.#remove(entry);
+    entry.name = principal;
+    entry.isOverdue = false;
+    this.#add(entry);
+    return true;
+  }
+
+  #makeRoom({ claimed, limit }: Scope, principal: string): boolean {
+    if (claimed.size < limit) return true;
+    const largest = claimed.largest();
+    // With a difference of one, two principals would keep displacing each other.
+    const newest = largest.size > claimed.countOf(principal) + 1 ? [...largest].at(-1) : undefined;
+    if (newest !== undefined) this.#drop(newest, 'displaced');
+    return newest !== undefined;
+  }
+
+  /** The address comes first, because making room there also makes room on the listener. */
+  #scopesOf({ address }: Entry): readonly [Scope, Scope] {
+    const scope = this.#byAddress.get(address) ?? new Scope(this.#options.maxConnectionsPerAddress);
+    this.#byAddress.set(address, scope);
+    return [scope, this.#all];
+  }
+
+  #add(entry: Entry): readonly Scope[] {
+    this.#open.add(entry);
+    const scopes = this.#scopesOf(entry);
+    for (const scope of scopes) scope.groupsOf(entry).add(entry);
+    return scopes;
+  }
+
+  #remove(entry: Entry): void {
+    if (!this.#open.delete(entry)) return;
+    entry.timer.cancel();
+    const scopes = this.#scopesOf(entry);
+    for (const scope of scopes) scope.groupsOf(entry).delete(entry);
+    if (scopes[0].size === 0) this.#byAddress.delete(entry.address);
+  }
+
+  #drop(entry: Entry, reason: Reason): void {
+    this.#remove(entry);
+    entry.socket.destroy();
+    this.#report(reason, entry.address, entry.name || undefined);
+  }
+
+  #report(reason: Reason, address: string, principal: string | undefined): void {
+    const { name } = this.#options;
+    connectionDrops[name][reason]++;
+    const level = reason === 'deadline' ? 'info' : 'warn';
+    this.#logger[level](
+      `${name}-connection-dropped`,
+      reasons[reason],
+      { reason, address, principal },
+      reason,
+    );
+  }
+}
+
+/** The connections to which one limit applies. */
+class Scope {
+  readonly limit: number;
+  readonly claimed = new Groups('name');
+  readonly unclaimed = new Groups('address');
+
+  constructor(limit: number) {
+    this.limit = limit;
+  }
+
+  get size(): number {
+    return this.claimed.size + this.unclaimed.size;
+  }
+
+  get isOverfull(): boolean {
+    return this.size > Math.ceil((this.limit * 9) / 8);
+  }
+
+  groupsOf({ name }: Entry): Groups {
+    return name === '' ? this.unclaimed : this.claimed;
+  }
+}
+
+/** Connections grouped by one of their fields, each group oldest first. */
+class Groups {
+  readonly #field: 'name' | 'address';
+  readonly #groups = new Map<string, Set<Entry>>();
+  size = 0;
+
+  constructor(field: 'name' | 'address') {
+    this.#field = field;
+  }
+
+  add(entry: Entry): void {
+    const key = entry[this.#field];
+    this.#groups.set(key, (this.#groups.get(key) ?? new Set<Entry>()).add(entry));
+    this.size++;
+  }
+
+  delete(entry: Entry): void {
+    const key = entry[this.#field];
+    this.#groups.get(key)?.delete(entry);
+    if (this.countOf(key) === 0) this.#groups.delete(key);
+    this.size--;
+  }
+
+  countOf(key: string): number {
+    return this.#groups.get(key)?.size ?? 0;
+  }
+
+  /** On a tie, the oldest group. */
+  largest(): ReadonlySet<Entry> {
+    let largest = new Set<Entry>();
+    for (const group of this.#groups.values()) if (group.size > largest.size) largest = group;
+    return largest;
+  }
 }

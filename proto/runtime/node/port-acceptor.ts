@@ -25,7 +25,6 @@ import {
 } from './tls.ts';
 
 interface PortAcceptorOptions extends Omit<ConnectionLimits, 'name'> {
-  readonly clock: Clock;
   /** Undefined for plaintext. */
   readonly tls: ServerTls | undefined;
   /** The time for a TLS handshake or, in plaintext, for an HTTP/2 client's first byte. */
@@ -119,8 +118,6 @@ export class PortAcceptor {
   }
 
   #accept(socket: Socket): void {
-    // The connection limits have already closed any excess connection.
-    if (socket.destroyed) return;
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     socket.on('error', () => socket.destroy());

@@ -831,8 +831,8 @@ const security: Difference[] = [
     reason: 'A leaked password must stop working.',
   },
   {
-    kafka: 'Has quotas by client ID and IP address, and on request time.',
-    highwater: 'Has [quotas](../operations/quotas.md) only by user, on bytes and connections.',
+    kafka: 'Has quotas by client ID and IP address.',
+    highwater: 'Has [quotas](../operations/quotas.md) only by user.',
     reason: 'A client chooses its own ID. The others are not implemented.',
   },
 ];

@@ -62,4 +62,28 @@ export const accessMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'access/refuse-newest-connection',
+    rule: 'S72',
+    breaks: 'Connections that never sign in keep their slots, and new ones are closed.',
+    patches: [
+      {
+        file: 'proto/runtime/node/connection-limits.ts',
+        find: 'this.#drop(oldest,',
+        replace: 'this.#drop(entry,',
+      },
+    ],
+  },
+  {
+    name: 'access/keep-all-connections',
+    rule: 'S72',
+    breaks: 'The principal that fills a listener first keeps it.',
+    patches: [
+      {
+        file: 'proto/runtime/node/connection-limits.ts',
+        find: 'largest.size > claimed.countOf(principal) + 1',
+        replace: 'false',
+      },
+    ],
+  },
 ];

@@ -17,11 +17,10 @@ describe('MemoryBudget', () => {
     const budget = new MemoryBudget();
     const call = budget.open('a');
     call.charge(3);
-    expect(budget.connectionCount).toBe(1);
     call.close();
     call.release(3);
     call.charge(1);
-    expect([budget.used, budget.connectionCount]).toEqual([0, 0]);
+    expect([budget.used, call.connectionUsed]).toEqual([0, 0]);
   });
 
   it('resolves a lazy connection ID once, on first use', () => {
@@ -37,10 +36,42 @@ describe('MemoryBudget', () => {
     const evicted: string[] = [];
     const budget = new MemoryBudget(10, () => {});
     for (const name of ['first', 'second', 'third'])
-      budget.open('a', () => evicted.push(name)).charge(3);
-    budget.open('b', () => evicted.push('other')).charge(5);
+      budget.open('a', undefined, () => evicted.push(name)).charge(3);
+    budget.open('b', undefined, () => evicted.push('other')).charge(5);
     expect(evicted).toEqual(['third', 'second']);
     expect(budget.used).toBe(8);
+  });
+
+  it('evicts from the largest principal, however thinly it spreads over its connections', () => {
+    const evicted: string[] = [];
+    const budget = new MemoryBudget(10, () => {});
+    const open = (connection: string, name: string) =>
+      budget.open(connection, { name }, () => evicted.push(connection));
+    for (const connection of 'abcde') open(connection, 'shop').charge(2);
+    open('f', 'hr').charge(4);
+    expect(evicted).toEqual(['e', 'd']);
+  });
+
+  it('has limited room for others after one principal has filled it', () => {
+    const budget = new MemoryBudget(16);
+    const fill = (name: string): number => {
+      const account = budget.open(name, { name });
+      while (account.hasRoom) account.charge(1);
+      return account.used;
+    };
+    expect(['a', 'b', 'c', 'd', 'e', 'f'].map(fill)).toEqual([16, 2, 2, 2, 2, 0]);
+  });
+
+  it('shares among principals first, and follows a connection that signs in', () => {
+    const budget = new MemoryBudget();
+    const late = { name: 'shop' };
+    const accounts = [{ name: 'shop' }, { name: 'shop' }, late].map((owner, index) =>
+      budget.open(`${index}`, owner),
+    );
+    for (const account of accounts) account.charge(1);
+    late.name = 'hr';
+    for (const account of accounts) account.charge(1);
+    expect(accounts.map(({ fairShare }) => fairShare)).toEqual([0.25, 0.25, 0.5]);
   });
 
   it('reports an overflow again only after usage has fallen to half the limit', () => {

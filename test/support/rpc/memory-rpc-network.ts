@@ -252,7 +252,12 @@ class MemoryServer implements RpcServer {
   readonly #resources: PortResources = {
     requestBudget: new MemoryBudget(limits.maxRpcReceiveBytes, () => undefined),
     responseBudget: new MemoryBudget(limits.maxRpcUnreadResponseBytes, () => undefined),
-    schedule: (work) => work(),
+    scheduler: {
+      start: (_payer, _bytes, work) => void work(),
+      resume: (_payer, work) => work(),
+      charge() {},
+    },
+    slot: { name: '', claim: () => true },
   };
   #sharedProtocol: SocketProtocol | undefined;
   #stopping: Promise<void> | undefined;

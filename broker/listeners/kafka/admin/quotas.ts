@@ -16,6 +16,7 @@ import { invalidRequest, runItems } from './items.ts';
 const limitsByKey = new Map<string, keyof QuotaLimits>([
   ['producer_byte_rate', 'produceBytesPerSecond'],
   ['consumer_byte_rate', 'fetchBytesPerSecond'],
+  ['request_percentage', 'requestPercentage'],
   ['max_connections', 'connections'],
   ['state_percentage', 'statePercentage'],
 ]);
@@ -94,8 +95,11 @@ function toQuota({ entity, ops }: Entry): Quota {
       throw invalidRequest(
         `unknown or repeated quota "${key}"; expected ${[...limitsByKey.keys()].join(', ')}`,
       );
-    if (!remove && !(Number.isInteger(value) && value > 0))
-      throw invalidRequest(`invalid ${key} ${value}; expected a positive whole number`);
+    const isWhole = name !== 'requestPercentage';
+    if (!remove && !(value > 0 && (!isWhole || Number.isInteger(value))))
+      throw invalidRequest(
+        `invalid ${key} ${value}; expected a positive ${isWhole ? 'whole ' : ''}number`,
+      );
     // Java's tools write "unlimited" as the largest 64-bit integer.
     changes[name] = remove ? 0 : Math.min(value, Number.MAX_SAFE_INTEGER);
   }

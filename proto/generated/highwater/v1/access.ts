@@ -458,6 +458,8 @@ export interface QuotaEntry {
   readonly produceBytesPerSecond?: number | undefined;
   readonly fetchBytesPerSecond?: number | undefined;
   readonly connections?: number | undefined;
+  /** The share of the broker's event loop that the principal's requests may use, from 0.001. */
+  readonly requestPercentage?: number | undefined;
   /** The share of each pool of state that the principal may fill, from 1 to 100. */
   readonly statePercentage?: number | undefined;
 }
@@ -468,6 +470,7 @@ export const QuotaEntry = {
     if (message.produceBytesPerSecond !== undefined) writeVarint64(writer.uint32(16), 'uint64', message.produceBytesPerSecond);
     if (message.fetchBytesPerSecond !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.fetchBytesPerSecond);
     if (message.connections !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.connections);
+    if (message.requestPercentage !== undefined) writer.uint32(57).double(message.requestPercentage);
     if (message.statePercentage !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.statePercentage);
     return writer;
   },
@@ -479,6 +482,7 @@ export const QuotaEntry = {
     let produceBytesPerSecond_: number | undefined = undefined;
     let fetchBytesPerSecond_: number | undefined = undefined;
     let connections_: number | undefined = undefined;
+    let requestPercentage_: number | undefined = undefined;
     let statePercentage_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -487,12 +491,13 @@ export const QuotaEntry = {
         case 16: produceBytesPerSecond_ = readVarint64(reader, 'uint64', 'produce_bytes_per_second'); break;
         case 24: fetchBytesPerSecond_ = readVarint64(reader, 'uint64', 'fetch_bytes_per_second'); break;
         case 32: connections_ = readVarint64(reader, 'uint64', 'connections'); break;
+        case 57: requestPercentage_ = reader.double(); break;
         case 80: statePercentage_ = readVarint64(reader, 'uint64', 'state_percentage'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, statePercentage: statePercentage_ };
+    return { principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, requestPercentage: requestPercentage_, statePercentage: statePercentage_ };
   },
   decode(bytes: Uint8Array): QuotaEntry {
     return decodeMessage('QuotaEntry', bytes, (reader) => QuotaEntry.read(reader, reader.len));
@@ -507,6 +512,7 @@ export interface AlterQuotaRequest {
   readonly fetchBytesPerSecond?: number | undefined;
   readonly connections?: number | undefined;
   readonly validateOnly: boolean;
+  readonly requestPercentage?: number | undefined;
   readonly statePercentage?: number | undefined;
 }
 
@@ -518,6 +524,7 @@ export const AlterQuotaRequest = {
     if (message.fetchBytesPerSecond !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.fetchBytesPerSecond);
     if (message.connections !== undefined) writeVarint64(writer.uint32(40), 'uint64', message.connections);
     if (message.validateOnly) writer.uint32(48).bool(message.validateOnly);
+    if (message.requestPercentage !== undefined) writer.uint32(57).double(message.requestPercentage);
     if (message.statePercentage !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.statePercentage);
     return writer;
   },
@@ -531,6 +538,7 @@ export const AlterQuotaRequest = {
     let fetchBytesPerSecond_: number | undefined = undefined;
     let connections_: number | undefined = undefined;
     let validateOnly_: boolean = false;
+    let requestPercentage_: number | undefined = undefined;
     let statePercentage_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -541,12 +549,13 @@ export const AlterQuotaRequest = {
         case 32: fetchBytesPerSecond_ = readVarint64(reader, 'uint64', 'fetch_bytes_per_second'); break;
         case 40: connections_ = readVarint64(reader, 'uint64', 'connections'); break;
         case 48: validateOnly_ = reader.bool(); break;
+        case 57: requestPercentage_ = reader.double(); break;
         case 80: statePercentage_ = readVarint64(reader, 'uint64', 'state_percentage'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, validateOnly: validateOnly_, statePercentage: statePercentage_ };
+    return { requestId: requestId_, principal: principal_, produceBytesPerSecond: produceBytesPerSecond_, fetchBytesPerSecond: fetchBytesPerSecond_, connections: connections_, validateOnly: validateOnly_, requestPercentage: requestPercentage_, statePercentage: statePercentage_ };
   },
   decode(bytes: Uint8Array): AlterQuotaRequest {
     return decodeMessage('AlterQuotaRequest', bytes, (reader) => AlterQuotaRequest.read(reader, reader.len));
@@ -612,12 +621,15 @@ export interface DescribeQuotaUsageResponse {
   readonly state: readonly StateUsageEntry[];
   /** The cluster's `state.heap.bytes`. */
   readonly stateHeapBytes: number;
+  /** The principals that use the responding broker, busiest first. */
+  readonly requests: readonly RequestUsageEntry[];
 }
 
 export const DescribeQuotaUsageResponse = {
   write(message: DescribeQuotaUsageResponse, writer: Writer): Writer {
     for (const item of message.state) StateUsageEntry.write(item, writer.uint32(10).fork()).ldelim();
     if (message.stateHeapBytes !== 0) writeVarint64(writer.uint32(16), 'uint64', message.stateHeapBytes);
+    for (const item of message.requests) RequestUsageEntry.write(item, writer.uint32(26).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeQuotaUsageResponse): readonly Uint8Array[] {
@@ -626,19 +638,64 @@ export const DescribeQuotaUsageResponse = {
   read(reader: Reader, end: number): DescribeQuotaUsageResponse {
     const state_: StateUsageEntry[] = [];
     let stateHeapBytes_: number = 0;
+    const requests_: RequestUsageEntry[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: checkListLimit(state_.length, 'state'); state_.push(StateUsageEntry.read(reader, beginNested(reader))); break;
         case 16: stateHeapBytes_ = readVarint64(reader, 'uint64', 'state_heap_bytes'); break;
+        case 26: checkListLimit(requests_.length, 'requests'); requests_.push(RequestUsageEntry.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { state: state_, stateHeapBytes: stateHeapBytes_ };
+    return { state: state_, stateHeapBytes: stateHeapBytes_, requests: requests_ };
   },
   decode(bytes: Uint8Array): DescribeQuotaUsageResponse {
     return decodeMessage('DescribeQuotaUsageResponse', bytes, (reader) => DescribeQuotaUsageResponse.read(reader, reader.len));
+  },
+};
+
+export interface RequestUsageEntry {
+  readonly principal: string;
+  /** Its share of the event loop in the last 5 to 10 seconds. */
+  readonly requestPercentage: number;
+  /** Its total time on the event loop. Ten idle minutes can reset it. */
+  readonly requestMs: number;
+  readonly connections: number;
+}
+
+export const RequestUsageEntry = {
+  write(message: RequestUsageEntry, writer: Writer): Writer {
+    if (message.principal.length > 0) writer.uint32(10).string(message.principal);
+    if (message.requestPercentage !== 0) writer.uint32(17).double(message.requestPercentage);
+    if (message.requestMs !== 0) writeVarint64(writer.uint32(24), 'uint64', message.requestMs);
+    if (message.connections !== 0) writer.uint32(32).uint32(message.connections);
+    return writer;
+  },
+  encode(message: RequestUsageEntry): readonly Uint8Array[] {
+    return [RequestUsageEntry.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RequestUsageEntry {
+    let principal_: string = '';
+    let requestPercentage_: number = 0;
+    let requestMs_: number = 0;
+    let connections_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: principal_ = countValue(readName(reader, 'principal')); break;
+        case 17: requestPercentage_ = reader.double(); break;
+        case 24: requestMs_ = readVarint64(reader, 'uint64', 'request_ms'); break;
+        case 32: connections_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { principal: principal_, requestPercentage: requestPercentage_, requestMs: requestMs_, connections: connections_ };
+  },
+  decode(bytes: Uint8Array): RequestUsageEntry {
+    return decodeMessage('RequestUsageEntry', bytes, (reader) => RequestUsageEntry.read(reader, reader.len));
   },
 };
 

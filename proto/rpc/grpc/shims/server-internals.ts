@@ -17,6 +17,7 @@ import { dropOversizedTimeout } from './timeouts.ts';
 
 /** The part of `Http2Session` that is used here. */
 interface ServerSession {
+  readonly destroyed: boolean;
   readonly socket?:
     | {
         /** Returns the real socket, which the session otherwise hides behind a proxy. */
@@ -138,9 +139,10 @@ export class SessionTracker {
     return [...this.#open].map((session) => session.state?.effectiveLocalWindowSize ?? 0);
   }
 
-  add(session: ServerSession): void {
+  /** Returns the session's socket, unless it has already closed. */
+  add(session: ServerSession): object | undefined {
     const socket = session.socket?.once('close', () => this.#open.delete(session));
-    if (socket === undefined) return;
+    if (socket === undefined) return undefined;
     this.#open.add(session);
     session.once('goaway', () => patchGoawayReply(session));
     // A keepalive timeout calls `destroy`, and no event reports that until the socket has closed.
@@ -151,10 +153,16 @@ export class SessionTracker {
       destroy(...args);
       linger(socket, this.#clock);
     };
+    return socket;
   }
 }
 
 const maxStreamId = 2 ** 31 - 1;
+
+/** Asks a client to use a new connection for further calls. Those on their way are still served. */
+export function askToLeave(session: ServerSession): void {
+  if (!session.destroyed) session.goaway(0, maxStreamId);
+}
 
 /**
  * Prevents a remotely triggered crash in Node 20.20. Node replies to a GOAWAY with its own, which

@@ -31,7 +31,11 @@ const request: Parameters<typeof awaitStored>[1] = {
 
 const waiter = () => ({
   signal: new AbortController().signal,
-  pending: new PendingWrites(new MemoryBudget(), 'client', Infinity),
+  pending: new PendingWrites(
+    new MemoryBudget(),
+    { connection: 'client', principal: { name: 'client', host: '', roles: [] } },
+    Infinity,
+  ),
 });
 
 describe('AwaitStored (waiting for an earlier write to replicate)', () => {

@@ -35,6 +35,7 @@ describe('createHttpServer', () => {
     server = createHttpServer(recordingLogger(lines), { maxConnections: 10, ...limits });
     server.route('/large', (_request, response) => {
       requestCount++;
+      response.once('close', () => requestCount--);
       response.end(large);
     });
     server.route('/healthz', (_request, response) => sendText(response, 200, 'ok'));
@@ -62,16 +63,17 @@ describe('createHttpServer', () => {
     for (let index = 0; index < 3; index++)
       dial(port).write('GET /large HTTP/1.1\r\nhost: a\r\n\r\n');
     await expect.poll(() => requestCount).toBe(3);
-    expect(await isServed(port)).toBe(false);
-    await expect.poll(() => isServed(port)).toBe(true);
+    await expect.poll(() => requestCount).toBe(0);
   });
 
-  it('closes connections above the per-address limit and logs the address once', async () => {
+  it('closes idle connections to serve a probe from their address, and logs that once', async () => {
     const port = await start({ maxConnectionsPerAddress: 2, idleTimeoutMs: 10_000 });
-    for (let index = 0; index < 2; index++) await once(dial(port), 'connect');
-    for (let index = 0; index < 3; index++) await once(dial(port).resume(), 'close');
-    const rejections = lines.filter(({ event }) => event === 'http-connection-refused');
-    expect(rejections.map(({ fields }) => fields)).toEqual([{ address: '127.0.0.1', count: 3 }]);
+    for (let index = 0; index < 6; index++) await once(dial(port), 'connect');
+    expect(await isServed(port)).toBe(true);
+    const rejections = lines.filter(({ event }) => event === 'http-connection-dropped');
+    expect(rejections.map(({ fields }) => fields)).toEqual([
+      { address: '127.0.0.1', reason: 'unauthenticated' },
+    ]);
   });
 
   // One lookup per slash took 200 ms for such a path, which would make this test time out.

@@ -40,6 +40,12 @@ describe('highwater acl, user and quota', () => {
     expect(printed).toContain('ACLs have no effect until');
   });
 
+  it('set and show request time', async () => {
+    await run('quota set anna --request-time 0.5');
+    expect((await run('quota list --json')).out).toContain('"requestPercentage":0.5');
+    expect((await run('quota usage --requests')).code).toBe(0);
+  });
+
   it.each([
     ['acl grant anna write --group g', 2, 'expected one of read, delete'],
     ['acl grant anna read --topic a --group g', 2, 'exactly one'],
@@ -47,6 +53,7 @@ describe('highwater acl, user and quota', () => {
     ['acl revoke anna read --topic a', 1, 'no ACL matches exactly'],
     ['user set anna', 2, 'expected the password'],
     ['user delete nobody', 1, 'user "nobody" does not exist'],
+    ['quota set anna --request-time half', 2, 'expected a percentage'],
     ['quota set anna', 2, 'expected --produce'],
   ])('explain why "%s" fails', async (line, code, message) => {
     expect(await run(line, '')).toMatchObject({

@@ -168,9 +168,9 @@ describe('bad input on the peer port', () => {
 
   test('limits connections per address and logs the address once', async () => {
     const listener = await world.node(3);
-    for (let index = 0; index < limits.maxLinkConnectionsPerAddress + 20; index++)
+    for (let index = 0; index < (limits.maxLinkConnectionsPerAddress * 9) / 8 + 20; index++)
       sockets.push(net.connect(listener.address.port, '127.0.0.1').on('error', () => {}));
-    const refused = () => listener.lines.filter(({ event }) => event === 'link-connection-refused');
+    const refused = () => listener.lines.filter(({ event }) => event === 'link-connection-dropped');
     await until(() => sockets.filter((socket) => socket.resume().closed).length === 20);
     expect(refused().map(({ fields }) => fields['address'])).toEqual(['127.0.0.1']);
   });

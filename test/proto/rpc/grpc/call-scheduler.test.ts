@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { afterEach, describe, expect, it } from 'vitest';
-import { createCallScheduler } from '../../../../proto/rpc/grpc/call-scheduler.ts';
+import { CallScheduler } from '../../../../proto/rpc/grpc/call-scheduler.ts';
 import type { GrpcServerLimits } from '../../../../proto/rpc/grpc/server.ts';
 import { liveBufferBytes } from '../../../support/live-heap.ts';
 import { chat, echo } from '../raw-methods.ts';
@@ -80,18 +80,37 @@ describe('gRPC call scheduler', () => {
     await Promise.all([raw, ...clients].map((client) => client.close()));
   });
 
-  /** A scheduler on a fake clock that advances only when work runs. */
-  function fakeScheduler() {
+  /** A scheduler on a fake clock that advances only when work runs or a timer waits. */
+  function fakeScheduler(isMemoryLow = false) {
     const due: (() => void)[] = [];
     let nowMs = 0;
-    const clock = { ...realClock, now: () => nowMs, soon: (run: () => void) => void due.push(run) };
-    const schedulerFor = createCallScheduler(clock, () => false);
-    const connection = () => {
-      const schedule = schedulerFor({ session: {} });
+    const soon = (run: () => void) => void due.push(run);
+    const after = (ms: number, run: () => void) => {
+      const atMs = nowMs + ms;
+      const poll = (): void => {
+        nowMs += 1 / 64;
+        if (nowMs >= atMs) run();
+        else soon(poll);
+      };
+      soon(poll);
+      return { cancel() {} };
+    };
+    const clock = { ...realClock, now: () => nowMs, soon, after };
+    const scheduler = new CallScheduler(clock, () => isMemoryLow);
+    const charged = new Map<string, number>();
+    const connectAs = (name: string, bytes = 0) => {
+      const own = scheduler.forConnection({});
+      const payer = {
+        name,
+        isTrusted: false,
+        delayMs: () => undefined,
+        charge: (ms: number) => void charged.set(name, (charged.get(name) ?? 0) + ms),
+        onDelayed() {},
+      };
       /** Schedules work of the given cost and reports how long it was queued. */
       return (costMs: number, then: (waitedMs: number) => void = () => {}): void => {
         const queuedAtMs = nowMs;
-        schedule(() => {
+        own.start(payer, bytes, () => {
           const waitedMs = nowMs - queuedAtMs;
           nowMs += costMs;
           then(waitedMs);
@@ -101,7 +120,7 @@ describe('gRPC call scheduler', () => {
     const finish = (): void => {
       for (const run of due) run();
     };
-    return { clock, connection, finish };
+    return { clock, connection: () => connectAs('anonymous'), connectAs, charged, finish };
   }
 
   it("runs one connection's cheap calls ahead of many connections' slow calls", () => {
@@ -157,14 +176,43 @@ describe('gRPC call scheduler', () => {
     expect(dialled).toBeLessThan(10_000);
   });
 
-  it('does not cancel calls for exceeding the memory limit merely because they were queued', async () => {
-    const { raw } = await slowServer({ maxReceiveBytes: 50_000 });
-    const clients = await connectClients(frames.length);
-    const ends = await Promise.all(
-      clients.map((client) => client.call(echo.path, frame(Buffer.alloc(5_000)))),
-    );
-    expect(ends.map((end) => end.grpcStatus)).toEqual(clients.map(() => '0'));
-    await Promise.all([raw, ...clients].map((client) => client.close()));
+  it('gives a principal with one connection as much time as one with hundreds', () => {
+    const { clock, connectAs, charged, finish } = fakeScheduler();
+    for (let index = 0; index < 400; index++) connectAs('shop')(5);
+    const hr = connectAs('hr');
+    let doneAtMs = 0;
+    for (let index = 0; index < 200; index++) hr(1, () => (doneAtMs = clock.now()));
+    finish();
+    expect(doneAtMs).toBeLessThan(3 * 200);
+    expect(Object.fromEntries(charged)).toEqual({ shop: 2_000, hr: 200 });
+  });
+
+  it('shortens the turns of a principal only while another one is active', () => {
+    const firstTickMs = (other: string): number => {
+      const { clock, connectAs } = fakeScheduler();
+      connectAs(other)(0);
+      for (const _ of numbers) connectAs('shop')(1);
+      return clock.now();
+    };
+    expect([firstTickMs('shop'), firstTickMs('hr')]).toEqual([25, 5]);
+  });
+
+  it('leaves a third of the time free while another principal is active', () => {
+    const { clock, connectAs, finish } = fakeScheduler();
+    connectAs('hr')(0);
+    const endsMs: number[] = [];
+    for (const _ of numbers) connectAs('shop')(10, () => endsMs.push(clock.now()));
+    finish();
+    const gapsMs = endsMs.map((ms, index) => Math.round(ms - (endsMs[index - 1] ?? 0) - 10));
+    expect([gapsMs[1], gapsMs[2], ...gapsMs.slice(-3)]).toEqual([5, 5, 0, 0, 0]);
+  });
+
+  it('runs beyond the budget while memory is low, but only work that is cheap for its size', () => {
+    const { clock, connectAs } = fakeScheduler(true);
+    for (const _ of numbers) connectAs('shop', 100)(20);
+    expect(clock.now()).toBe(80);
+    for (const _ of numbers) connectAs('hr', 1_000_000)(2);
+    expect(clock.now()).toBe(80 + 2 * numbers.length);
   });
 
   it.each([

@@ -43,30 +43,19 @@ describe('GrpcServer limits', () => {
     await channel.unary(echo, text('first'), { timeoutMs });
     const second = await dial(fixture.port);
     const third = await dial(fixture.port);
-    await once(third, 'close');
+    const closed = once(second, 'close');
+    const fourth = await dial(fixture.port);
+    await closed;
     expect((await channel.unary(echo, text('on'), { timeoutMs })).toString()).toBe('on');
-    second.destroy();
+    for (const socket of [third, fourth]) socket.destroy();
   });
 
-  it('closes connections over the per-address limit', async () => {
+  it('refuses calls on connections over the per-address limit', async () => {
     await start({ maxConnectionsPerAddress: 1 });
     await fixture.channel().unary(echo, text('first'), { timeoutMs });
-    const other = new RawClient(fixture.port);
-    await once(other.session, 'close');
-    expect(fixture.server.usage().connections).toBe(1);
-  });
-
-  it('logs only once for an address that keeps exceeding its limit', async () => {
-    const lines: LogLine[] = [];
-    fixture = new GrpcFixture({
-      limits: { maxConnectionsPerAddress: 2 },
-      logger: recordingLogger(lines),
-    });
-    await fixture.start();
-    const kept = await Promise.all([dial(fixture.port), dial(fixture.port)]);
-    for (let index = 0; index < 30; index++) await once(await dial(fixture.port), 'close');
-    expect(lines.filter(({ event }) => event === 'rpc-connection-refused')).toHaveLength(1);
-    for (const socket of kept) socket.destroy();
+    await expect(
+      fixture.channel().unary(echo, text('second'), { timeoutMs }),
+    ).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'not-written' });
   });
 
   it('advertises and enforces the per-connection stream limit', async () => {
