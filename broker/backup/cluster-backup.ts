@@ -1,7 +1,6 @@
 /** The objects under `backups/<cluster ID>/`: their keys, their checksums and their fencing. */
 
 import { asBuffer } from '../../proto/codegen/runtime.ts';
-import { type StoredCodec } from '../../proto/codegen/stored.ts';
 import {
   LogCopy,
   type LogPart,
@@ -10,6 +9,7 @@ import {
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
+import { type StoredCodec } from '../../proto/model/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { baseOffsetOf, endOffsetOf } from '../replication/batch-offsets.ts';

@@ -3,7 +3,7 @@
  * or more pages. A page is a 4-byte length and a message of the copy's type, with the next part of each
  * list. So no decoding limit caps the size of a copy, and no tick handles more than one page.
  */
-import { decodeIfValid, encodeStored, type StoredCodec } from '../../proto/codegen/stored.ts';
+import { decodeIfValid, encodeStored, type StoredCodec } from '../../proto/model/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { bucketFormat } from '../tiering/bucket-format.ts';
 

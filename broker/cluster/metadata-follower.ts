@@ -13,9 +13,7 @@ import { eachRecord, type MetadataRecord } from '../../proto/metadata/records.ts
 import {
   incompatibilityReason,
   type ReplayResult,
-  replay,
   replayInSteps,
-  replaySnapshot,
   replaySnapshotInSteps,
 } from '../../proto/metadata/replay.ts';
 import { totalLength } from '../../proto/model/buffer-retention.ts';

@@ -32,8 +32,10 @@ import {
   createLockCoordinator,
   type LockCoordinator,
 } from '../coordinator/lock/lock-coordinator.ts';
-import type { CoordinatorOptions } from '../coordinator/runtime/coordinator-runtime.ts';
-import { type AnyCoordinator } from '../coordinator/runtime/coordinator-runtime.ts';
+import type {
+  AnyCoordinator,
+  CoordinatorOptions,
+} from '../coordinator/runtime/coordinator-runtime.ts';
 import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
 import {
   TransactionCoordinator,
@@ -168,15 +170,20 @@ export class BrokerRole {
       checkLease: () => membership.checkLease(),
       onFailure: (error) => options.onFailure(error),
     });
-    this.tiering = new TieringManager({
+    this.tiering = this.#createTiering();
+  }
+
+  #createTiering(): TieringManager {
+    const { nodeId, runtime, logs, time } = this.#options;
+    return new TieringManager({
       nodeId,
-      clock,
-      logger,
+      clock: runtime.clock,
+      logger: runtime.logger,
       store: runtime.objectStore,
       limits: runtime.tieringLimits,
-      retentionCheckMs: options.logs.limits.retentionCheckMs,
+      retentionCheckMs: logs.limits.retentionCheckMs,
       image: () => this.image,
-      expiryTime: () => options.time.confirmed(),
+      expiryTime: () => time.confirmed(),
     });
   }
 
@@ -282,19 +289,22 @@ export class BrokerRole {
     calls.listen();
     this.#queueHolds.start(calls);
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
-    server.sharePort(
-      new KafkaListener({
-        router: createKafkaRouter(api),
-        partitionCount: () => api.routing.partitionCount,
-        isBacklogged: (connection) => api.produce.isBacklogged(connection),
-        admission: api.admission,
-        logins: access.logins,
-        policyOf,
-        clock,
-        logger,
-      }),
-    );
+    server.sharePort(this.#createKafkaListener(api, policyOf));
     return api;
+  }
+
+  #createKafkaListener(api: BrokerApi, policyOf: ListenerPolicies): KafkaListener {
+    const { runtime, access } = this.#options;
+    return new KafkaListener({
+      router: createKafkaRouter(api),
+      partitionCount: () => api.routing.partitionCount,
+      isBacklogged: (connection) => api.produce.isBacklogged(connection),
+      admission: api.admission,
+      logins: access.logins,
+      policyOf,
+      clock: runtime.clock,
+      logger: runtime.logger,
+    });
   }
 
   #startCoordinators(

@@ -5,14 +5,13 @@
  * blamed on a request. That clock costs a system call, so it is read only after every few
  * milliseconds of work, and a tick can be overstated by that much.
  */
-import { readFileSync } from 'node:fs';
 import {
   type Activity,
   type ActivityTracker,
   trackActivities,
 } from '../../proto/runtime/activity.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { nodeClock, threadCpuMs } from '../../proto/runtime/node/node-clock.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 
 const longTickMs = 100;
@@ -156,16 +155,4 @@ function largestShare(spans: readonly Span[], durationMs: number): Span {
     if (ms > largest.ms) largest = { ...span, ms };
   }
   return largest;
-}
-
-/** The thread's CPU time on Linux. Elsewhere it is that of the process, which is an upper bound. */
-function threadCpuMs(): number {
-  try {
-    const nanoseconds = Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10);
-    if (nanoseconds > 0) return nanoseconds / 1e6;
-  } catch {
-    // The file does not exist, or the process is out of file descriptors.
-  }
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1_000;
 }

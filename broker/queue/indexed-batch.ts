@@ -10,7 +10,6 @@ import {
   batchPrefixBytes,
   layout,
 } from '../../proto/records/batch-layout.ts';
-import { findCodec } from '../../proto/records/compression/codecs.ts';
 import { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';

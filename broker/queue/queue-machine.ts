@@ -1,9 +1,9 @@
-import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
   QueueRecordKey,
   ShareBlockValue,
   ShareHeadValue,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
+import { encodeStored } from '../../proto/model/stored.ts';
 import type { StateMachine, StoredRecord } from '../coordinator/runtime/state-machine.ts';
 import {
   type QueueRecord,

@@ -16,7 +16,7 @@ import { listShares } from './share-session.ts';
 
 interface ShareOpenerOptions
   extends Pick<ShareLeaderOptions, 'clock' | 'metadata' | 'calls' | 'logs'> {
-  isOpen(id: ShareId): boolean;
+  readonly isOpen: (id: ShareId) => boolean;
   /** Resolves once the share partition has loaded. */
   open(queue: QueueImage, id: ShareId): Promise<void>;
 }

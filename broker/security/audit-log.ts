@@ -174,7 +174,7 @@ function* jsonParts(request: object, length: number): Generator<{ text: string; 
   yield { text, isLast: true };
 }
 
-function* jsonTokens(value: unknown): Generator<string> {
+function* jsonTokens(value: unknown): Generator<string, void, void> {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
     return yield scalarJson(value);
   const isList = Array.isArray(value);

@@ -6,7 +6,6 @@
  * object under the right name is therefore detected like any other corruption.
  */
 
-import { decodeIfValid, encodeStored } from '../../proto/codegen/stored.ts';
 import {
   type Block,
   type Extent,
@@ -17,6 +16,7 @@ import {
 import { invariant } from '../../proto/model/invariant.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { decodeIfValid, encodeStored } from '../../proto/model/stored.ts';
 import { batchHeaders, readBatchHeader } from '../../proto/records/batch-header.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { beginEpoch, type EpochHistory, latestEpoch } from '../storage/core/epoch-history.ts';

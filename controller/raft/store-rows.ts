@@ -7,7 +7,6 @@
  * under the wrong key is detected too (rule B4.15).
  */
 
-import { encodeStored } from '../../proto/codegen/stored.ts';
 import {
   QuorumBoundsRow,
   QuorumEntryRow,
@@ -15,6 +14,7 @@ import {
   QuorumVoteRow,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
 import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
+import { encodeStored } from '../../proto/model/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import {
   entryBodyFromWire,

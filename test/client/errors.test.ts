@@ -22,11 +22,10 @@ describe('an error from a broker', () => {
     describeQueue: (hw) => hw.admin.describeQueue('nowhere'),
     'groups.describe': (hw) => hw.groups.describe('nobody'),
     'transactions.describe': (hw) => hw.transactions.describe('nobody'),
-    'a reader': (hw) =>
-      hw
-        .reader({ topic: 'jobs', partition: 0, from: { offset: 99n } })
-        [Symbol.asyncIterator]()
-        .next(),
+    'a reader': (hw) => {
+      const reader = hw.reader({ topic: 'jobs', partition: 0, from: { offset: 99n } });
+      return reader[Symbol.asyncIterator]().next();
+    },
     'a consumer': (hw) => hw.consumer({ group: 'g', topicPattern: '(' }).run(() => undefined),
     'a worker': (hw) => hw.queue('nowhere').run(() => undefined),
   };

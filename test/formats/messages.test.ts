@@ -17,7 +17,6 @@ import {
   encodeTransactionRecord,
 } from '../../broker/coordinator/transaction/record-codec.ts';
 import { queueMachine } from '../../broker/queue/queue-machine.ts';
-import { encodeStored, type StoredCodec } from '../../proto/codegen/stored.ts';
 import * as backup from '../../proto/generated/highwater/backup/v1/copies.ts';
 import * as group from '../../proto/generated/highwater/group/v1/records.ts';
 import * as lock from '../../proto/generated/highwater/lock/v1/records.ts';
@@ -28,6 +27,7 @@ import * as tiering from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import * as transaction from '../../proto/generated/highwater/transaction/v1/records.ts';
 import { eachRecord, encodeChange, encodeRecords } from '../../proto/metadata/records.ts';
 import { validateName } from '../../proto/model/acls.ts';
+import { encodeStored, type StoredCodec } from '../../proto/model/stored.ts';
 import { anyMessage, anyText, few, forAll, type Overrides, schema } from './arbitraries.ts';
 
 const modules = { backup, group, lock, metadata, peer, queue, tiering, transaction };
@@ -175,9 +175,7 @@ it.each(['MetadataCopy', 'OffsetsCopy', 'LogCopy'])(
         const copy = Object.fromEntries(
           Object.entries(short).map(([field, value]: [string, unknown]) => [
             field,
-            Array.isArray(value)
-              ? Array.from<unknown, unknown>({ length }, () => value).flat()
-              : value,
+            Array.isArray(value) ? Array.from({ length }, () => value as unknown[]).flat() : value,
           ]),
         );
         const bytes = Buffer.concat(await encodeCopy(codec, copy, pause));

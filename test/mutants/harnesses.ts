@@ -408,6 +408,7 @@ export function getHarness(name: string): Harness {
 }
 
 /** A harness named after its file, whose seed selects one of its scenarios. */
+// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The caller names the module's type.
 function scenarioHarness<Module>(
   area: string,
   path: string,

@@ -19,7 +19,7 @@ test.each(['SIGTERM', 'SIGKILL'] as const)(
       for (const worker of [client.queue('render'), client.queue('render')])
         void worker.run(
           (job) => {
-            started.push(String(job.text()));
+            started.push(job.text());
             const work = setTimeout(jobMs, undefined, { signal: job.signal }).then(() => job.ack());
             outcomes.push(work);
             return work;

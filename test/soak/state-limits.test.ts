@@ -35,8 +35,8 @@ async function startNode() {
   /** Succeeds once every coordinator has loaded. Only the first call adds state. */
   const useCoordinators = async (): Promise<void> => {
     for (let shard = 0; shard < 16; shard++)
-      for (const write of [writers.groups, writers.transactions, writers.locks])
-        await write(client, namesInShard(shard, 'first', 1).join());
+      for (const kind of ['groups', 'transactions', 'locks'] as const)
+        await writers[kind](client, namesInShard(shard, 'first', 1).join());
   };
   await useCoordinators();
 
@@ -47,7 +47,7 @@ async function startNode() {
   return {
     node,
     charges,
-    async measure() {
+    measure: async () => {
       node.log.length = 0;
       process.kill(node.pid, 'SIGURG');
       const printed = () => /live-heap (\d+)/.exec(node.log.join('\n'))?.[1];
@@ -58,11 +58,11 @@ async function startNode() {
       };
     },
     /** Adds entries on `width` connections, each until it is refused. */
-    async fill(
+    fill: async (
       shape: Shape,
       names: string[],
       width = shape === shapes.queuePartitions ? 4 : 48,
-    ): Promise<void> {
+    ): Promise<void> => {
       const fillOn = async (id: number): Promise<void> => {
         using kafka = await KafkaTestClient.connect(node.grpc);
         const channel = new GrpcConnector({ clock: nodeClock }).connect(node.grpc, `filler-${id}`);
@@ -72,7 +72,7 @@ async function startNode() {
       };
       await Promise.all(Array.from({ length: width }, (_, id) => fillOn(id)));
     },
-    async restart(): Promise<void> {
+    restart: async (): Promise<void> => {
       const openQueuePartitions = async () =>
         (await (await fetch(`http://${node.http}/metrics`)).text()).split(
           '\nhighwater_queue_oldest_age_seconds{',

@@ -14,7 +14,7 @@ import { decompressionLimit } from '../../../proto/records/compression/codecs.ts
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { FairSemaphore, Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';

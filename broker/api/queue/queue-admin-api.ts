@@ -1,9 +1,3 @@
-import type {
-  ChangeJobRequest,
-  ChangeJobResponse,
-  ListJobsRequest,
-  ListJobsResponse,
-} from '../../../proto/generated/highwater/v1/queue.ts';
 import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
@@ -62,6 +56,18 @@ export interface StartOffset {
   readonly topic: string;
   readonly partition: PartitionNumber;
   readonly offset: Offset;
+}
+
+/** A job, or the first job of a page. */
+interface JobRef extends StartOffset {
+  /** The queue. */
+  readonly name: string;
+}
+
+interface JobQuery extends JobRef {
+  readonly state: 'unspecified' | 'running' | 'delayed';
+  /** The most jobs to return. 0 means as many as a page can hold. */
+  readonly limit: number;
 }
 
 export interface QueueReset {
@@ -288,7 +294,10 @@ export class QueueAdminApi {
   }
 
   /** Lists a partition's running or delayed jobs. Their content counts towards the fetch quota. */
-  async listJobs(context: RequestContext, request: ListJobsRequest): Promise<ListJobsResponse> {
+  async listJobs(
+    context: RequestContext,
+    request: JobQuery,
+  ): ReturnType<QueueProgress['listJobs']> {
     const { admission, clock, progress } = this.#options;
     const { name, offset, state } = request;
     authorizeQueue(this.#options, context, 'describe', name);
@@ -315,8 +324,8 @@ export class QueueAdminApi {
   async changeJob(
     context: RequestContext,
     action: 'cancelJob' | 'retryJob',
-    request: ChangeJobRequest,
-  ): Promise<ChangeJobResponse> {
+    request: JobRef,
+  ): Promise<{ isDeadLetter: boolean }> {
     const { admission, progress } = this.#options;
     const { name, offset } = request;
     authorizeQueue(this.#options, context, 'read', name);
@@ -410,7 +419,7 @@ export class QueueAdminApi {
   }
 
   /** Finds a partition that the client and the queue read. Asking about another would start the queue there. */
-  async #jobPartition(context: RequestContext, job: ChangeJobRequest): Promise<TopicIdPartition> {
+  async #jobPartition(context: RequestContext, job: JobRef): Promise<TopicIdPartition> {
     const { name, topic } = job;
     const { settings } = await findQueue(this.#options, context, name);
     const partition = this.checkStart(context, job);

@@ -1,5 +1,4 @@
 /** The consumer group coordinator: the coordinator runtime on `__groups`, keyed by group name. */
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { groupShardCount, groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import {
   type CoordinatorOptions,

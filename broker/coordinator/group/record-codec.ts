@@ -3,7 +3,6 @@
  * record of each. A null value is a tombstone.
  */
 
-import { encodeStored } from '../../../proto/codegen/stored.ts';
 import {
   type ClassicMemberState,
   type CommittedOffset,
@@ -15,6 +14,7 @@ import {
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { anonymousName } from '../../../proto/model/client-state.ts';
 import { partitionNumber, producerId, type TopicId } from '../../../proto/model/ids.ts';
+import { encodeStored } from '../../../proto/model/stored.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
 import {

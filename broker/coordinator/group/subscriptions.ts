@@ -1,7 +1,7 @@
 /** Resolves member subscriptions, which are topic names and a pattern, to topics. */
 import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
-import { AclIndex, indexOfAcls, parseRole } from '../../security/core/acl-index.ts';
+import { indexOfAcls, parseRole } from '../../security/core/acl-index.ts';
 import type { AssignableTopic } from './core/assignors.ts';
 import { classicTopics } from './core/classic.ts';
 import { consumerProtocolType, decodeAssignment } from './core/consumer-protocol.ts';

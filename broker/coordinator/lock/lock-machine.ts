@@ -1,9 +1,9 @@
-import { encodeStored } from '../../../proto/codegen/stored.ts';
 import {
   LockClaimValue,
   LockCounterValue,
   LockRecordKey,
 } from '../../../proto/generated/highwater/lock/v1/records.ts';
+import { encodeStored } from '../../../proto/model/stored.ts';
 import type { StateMachine, StoredRecord } from '../runtime/state-machine.ts';
 import {
   type ClaimRef,

@@ -1,10 +1,10 @@
 /** Encodes the records of `__transactions`. The key is the transactional ID in UTF-8. */
 
-import { encodeStored } from '../../../proto/codegen/stored.ts';
 import {
   type StoredParticipant,
   StoredTransaction,
 } from '../../../proto/generated/highwater/transaction/v1/records.ts';
+import { encodeStored } from '../../../proto/model/stored.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import {
   type Participant,

@@ -19,7 +19,6 @@ import { limits } from '../../../proto/model/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import type { Payer } from '../../../proto/runtime/socket.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
 import { itemsPerTurn, nextTurn, type RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';

@@ -11,7 +11,6 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import {
   type ByteSocket,
-  type ConnectionSlot,
   claimSlot,
   type Payer,
   type PortResources,

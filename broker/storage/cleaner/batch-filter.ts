@@ -21,7 +21,6 @@ import {
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import { isControl, isTransactional } from '../../../proto/records/control-batch.ts';
 import { type EmptySpan, emptyBatch, replacesMarkers } from '../../../proto/records/empty-batch.ts';
-import { validateRecords } from '../../../proto/records/open-batch.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { type RetainCriteria, shouldRetainRecord } from '../core/compaction-policy.ts';
 import type { OffsetMap } from '../core/offset-map.ts';

@@ -16,7 +16,7 @@ import {
   layout,
 } from '../../../proto/records/batch-layout.ts';
 import { ByteReader } from '../../../proto/records/byte-reader.ts';
-import { decompressionLimit, findCodec } from '../../../proto/records/compression/codecs.ts';
+import { decompressionLimit } from '../../../proto/records/compression/codecs.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';

@@ -2,7 +2,6 @@
 
 import { randomFillSync } from 'node:crypto';
 import { isControl } from '../../../proto/records/control-batch.ts';
-import { validateRecords } from '../../../proto/records/open-batch.ts';
 import { OffsetMap, type OffsetMapSize } from '../core/offset-map.ts';
 import type { AbortedRanges } from '../core/transaction-index.ts';
 import type { ScannedBatch } from '../segment/segment-scan.ts';

@@ -3,8 +3,6 @@
  * so the scan completes even if the segment is replaced or deleted in the meantime.
  */
 
-import { isCompressionLoaded, loadCompression } from '../../../proto/records/compression/codecs.ts';
-import { type CompressionId, compressionNames } from '../../../proto/records/compression-id.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';

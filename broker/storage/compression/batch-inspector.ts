@@ -13,7 +13,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type BatchHeader } from '../../../proto/records/batch-header.ts';
 import { isCompressionLoaded } from '../../../proto/records/compression/codecs.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { FairSemaphore, Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import {
   type CompressionJob,

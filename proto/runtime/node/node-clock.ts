@@ -3,6 +3,7 @@
  * fire, which would end a chain of heartbeats for good.
  */
 
+import { readFileSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { bindActivity } from '../activity.ts';
@@ -37,4 +38,16 @@ function startTimer(dueMs: number, callback: () => void): Timer {
   };
   arm(dueMs - performance.now());
   return { cancel: () => clearTimeout(timer) };
+}
+
+/** The thread's CPU time on Linux. Elsewhere it is that of the process, which is an upper bound. */
+export function threadCpuMs(): number {
+  try {
+    const nanoseconds = Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10);
+    if (nanoseconds > 0) return nanoseconds / 1e6;
+  } catch {
+    // The file does not exist, or the process is out of file descriptors.
+  }
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000;
 }

@@ -12,7 +12,6 @@ import { createServer as createTlsServer, type Server as TlsServer } from 'node:
 import { HighwaterError } from '../../model/errors.ts';
 import { formatHostPort } from '../../model/host-port.ts';
 import { limits } from '../../model/limits.ts';
-import type { Clock } from '../clock.ts';
 import { Semaphore } from '../concurrency.ts';
 import { RateLimitedLogger } from '../rate-limited-logger.ts';
 import { yieldToEventLoop } from '../time-slicing.ts';

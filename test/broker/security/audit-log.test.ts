@@ -57,7 +57,9 @@ describe('AuditLog', () => {
         return 'x'.repeat(1_000);
       },
     };
-    const request = { partitions: [...Array<object>(500).fill(entry), { topic: 'wages' }] };
+    const request = {
+      partitions: [...Array.from({ length: 500 }, () => entry), { topic: 'wages' }],
+    };
     const changing = audit.change(principal('anna'), 'deleteOffsets', request, async () => 'done');
     await time.advance(0);
     expect(reads).toBeLessThan(50);

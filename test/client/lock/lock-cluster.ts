@@ -35,11 +35,11 @@ export async function startLocks() {
     rival: nodes.client,
     countSent: (method: string) => sent.filter((name) => name === method).length,
     /** Disturbs the next `times` requests of one method. */
-    disturb(
+    disturb: (
       method: string,
       times: number,
       fault: <Response>(send: () => Promise<Response>) => Promise<Response>,
-    ): void {
+    ): void => {
       let left = times;
       interceptor = (name, send) => (name === method && left-- > 0 ? fault(send) : send());
     },

@@ -46,7 +46,11 @@ describe('acquiring a lock', () => {
   });
 
   it('does not trust a grant that arrives after the lock has passed on', async () => {
-    s.disturb('AcquireLock', 1, (send) => send().finally(() => s.rival.lock('late')));
+    s.disturb('AcquireLock', 1, async (send) => {
+      const grant = await send();
+      await s.rival.lock('late');
+      return grant;
+    });
     expect(await s.run(s.hw.tryLock('late', { ttlMs: 1_000 }))).toBeUndefined();
   });
 

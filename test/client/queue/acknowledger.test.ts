@@ -45,7 +45,7 @@ describe('an acknowledgement', () => {
     }
     await expect(q.run(finishOrder())).rejects.toMatchObject({
       outcome: 'maybe-written',
-      stack: expect.stringContaining('finishOrder'),
+      stack: expect.stringContaining('finishOrder') as string,
     });
   });
 

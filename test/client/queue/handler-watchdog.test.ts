@@ -43,7 +43,9 @@ describe('a handler that exceeds jobTimeoutMs', () => {
     const { q, worker } = await setUp(numbered(30));
     await expect(q.run(worker.run(hang))).rejects.toMatchObject({
       code: 'HANDLERS_HUNG',
-      message: expect.stringMatching(/11 jobs .* maxHungJobs is 10; the first is offset 0/),
+      message: expect.stringMatching(
+        /11 jobs .* maxHungJobs is 10; the first is offset 0/,
+      ) as string,
     });
     const { workers, ready } = await q.describe();
     expect(workers).toEqual([]);

@@ -82,7 +82,7 @@ describe('single jobs', () => {
     expect((await pages({ state: 'dead' })).flat()).toMatchObject(
       [0, 1, 2].map((at) => ({
         origin: `jobs/0@${at}`,
-        error: expect.stringContaining('bounced'),
+        error: expect.stringContaining('bounced') as string,
       })),
     );
     expect(await q.run(admin.retryJob('mail', 'dead/0@1'))).toEqual({

@@ -32,7 +32,7 @@ describe('redriveQueue', () => {
     await q.run(q.client.admin.redriveQueue('mail'));
     const [, again] = await q.read('jobs');
     expect([again?.key, again?.text()]).toEqual([null, 'a']);
-    expect(again?.headers.map(({ key, value }) => `${key}=${value}`)).toEqual([
+    expect(again?.headers.map(({ key, value }) => `${key}=${String(value)}`)).toEqual([
       'highwater.redrive.group=mail',
       'highwater.redrive.origin=jobs/0@0',
     ]);

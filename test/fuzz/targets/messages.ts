@@ -110,7 +110,6 @@ function delimited(random: ReturnType<typeof seededRandom>): Buffer {
   return Buffer.concat([Buffer.of((length & 127) | 128, length >> 7), bytes]);
 }
 
-const topic = '0b6f0c5e-1d2a-4f3b-8c4d-5e6f708192a3';
 /** Group coordinator records. Input: a key length byte, the key and the value (empty for null). */
 export const groupRecordsTarget: FuzzTarget = {
   name: 'group-records',

@@ -21,10 +21,10 @@ function createPool(image = emptyImage) {
 
 describe('StatePool', () => {
   it('gives a principal half, and keeps the last eighth for small ones', () => {
-    expect([...'abcdefghijk'].map(createPool().fill)).toEqual([
+    expect('abcdefghijk'.split('').map(createPool().fill)).toEqual([
       3_200,
       2_400,
-      ...Array(8).fill(100),
+      ...Array<number>(8).fill(100),
       0,
     ]);
   });

@@ -36,7 +36,10 @@ export async function expectRouteStops(right: string, remedy: 'grant' | 'takeove
   await run(admin.alterQueue('mail', { attempts: 2 }));
   await run(operator.producer().send({ topic: 'jobs', value: 'job' }));
   const rejectOne = async (): Promise<void> => {
-    for await (const job of operator.queue('mail')) return await job.reject();
+    for await (const job of operator.queue('mail')) {
+      await job.reject();
+      return;
+    }
   };
   await run(rejectOne());
   for (const node of cluster.nodes) {

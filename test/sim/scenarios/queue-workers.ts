@@ -47,7 +47,7 @@ export async function expectOneStart(
   for (const host of ['w1', 'w2'])
     void (await connectWorker(q, host)).client.queue('mail').run(
       async (job) => {
-        started.push(String(job.text()));
+        started.push(job.text());
         await sleep(q.clock, jobMs, job.signal);
         await job.ack();
         finished++;

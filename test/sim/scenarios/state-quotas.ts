@@ -106,7 +106,10 @@ export async function expectQuotaHolds(kind: keyof typeof writers): Promise<void
   const [first = '', others = '', late = '', ...rest] = namesInShard(0, 'name', 100);
   let refusal: HighwaterError | undefined;
   for (const name of [first, ...rest])
-    refusal ??= await write(tenant, name).then(() => undefined, HighwaterError.from);
+    refusal ??= await write(tenant, name).then(
+      () => undefined,
+      (error) => HighwaterError.from(error),
+    );
   strictEqual(refusal?.code, 'STATE_QUOTA_EXCEEDED', `S66 ${kind} grew beyond the quota`);
   match(refusal.message, /"tenant" would hold \d+ bytes .* state quota of 2%/);
   await write(operator, others);

@@ -153,7 +153,7 @@ describe('a coordinator with an unreadable record', () => {
 
     expect(await repair(name)).toMatchObject({
       code: 4,
-      out: expect.stringContaining('group "g"'),
+      out: expect.stringContaining('group "g"') as string,
     });
     expect(await health()).toMatchObject({ code: 5, out: advice });
     expect(await metric()).toBe(1);

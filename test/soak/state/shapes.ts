@@ -133,7 +133,7 @@ export const shapes = {
   offsets: commit(129, ''),
   offsetMetadata: commit(20, text(4_096)),
   moreOffsets: commit(30, text(4_096)),
-  async pendingOffsets({ kafka }, groupId) {
+  pendingOffsets: async ({ kafka }, groupId) => {
     const producer = await initProducer(kafka, groupId);
     const { topics } = await kafka.send(txnOffsetCommitApi, 5, {
       ...producer,
@@ -145,7 +145,7 @@ export const shapes = {
   members: subscribe([]),
   assignments: subscribe([wideTopic.name]),
   subscriptions: subscribe(names(200, 240)),
-  async classicMembers({ kafka }, groupId) {
+  classicMembers: async ({ kafka }, groupId) => {
     const protocols = names(32, 200).map((name) => ({ name, metadata: Buffer.alloc(1) }));
     const request = {
       groupId,
@@ -159,7 +159,7 @@ export const shapes = {
       'GROUP_MAX_SIZE_REACHED',
     );
   },
-  async workers({ kafka }, groupId) {
+  workers: async ({ kafka }, groupId) => {
     const request = { groupId, memberId: 'm', subscribedTopicNames: names(129, 8) };
     return isAccepted(
       (await kafka.send(shareGroupHeartbeatApi, 1, request)).errorCode,
@@ -167,7 +167,7 @@ export const shapes = {
     );
   },
   transactionalIds: async ({ kafka }, name) => (await initProducer(kafka, name)) !== undefined,
-  async participants({ kafka }, name) {
+  participants: async ({ kafka }, name) => {
     const producer = await initProducer(kafka, name);
     if (producer === undefined) return false;
     const topics = [{ name: wideTopic.name, partitions: indexes }];

@@ -253,7 +253,10 @@ class MemoryServer implements RpcServer {
     requestBudget: new MemoryBudget(limits.maxRpcReceiveBytes, () => undefined),
     responseBudget: new MemoryBudget(limits.maxRpcUnreadResponseBytes, () => undefined),
     scheduler: {
-      start: (_payer, _bytes, work) => void work(),
+      start(_payer, _bytes, work) {
+        work();
+        return undefined;
+      },
       resume: (_payer, work) => work(),
       charge() {},
     },

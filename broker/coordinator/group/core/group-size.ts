@@ -60,7 +60,10 @@ export function addedBytes(group: GroupState, record: GroupRecord): number {
       return -pendingBytes(
         group.pendingOffsets.get(record.producerId)?.offsets.get(record.partition),
       );
-    default:
+    case 'head-removed':
+    case 'owner':
+    case 'wait':
+    case 'wait-removed':
       return 0;
   }
 }

@@ -139,6 +139,21 @@ describe('produce buffer retention', () => {
     return { ...to, records: [], batchBytes: bytes.length, ...more };
   }
 
+  /** One small batch that is appended, and 100 KB of names of topics that do not exist. */
+  const paddedWithNames: [PartitionWrite[], Buffer[]] = [
+    [
+      writeOf(small),
+      ...Array.from({ length: 100 }, () =>
+        writeOf(small, {
+          topicId: '' as typeof topic,
+          topic: 'x'.repeat(1_000),
+          partition: partitionNumber(1),
+        }),
+      ),
+    ],
+    Array.from({ length: 101 }, () => small),
+  ];
+
   async function createSender() {
     const { world, driver } = await startLeader();
     const rpc = apiFixture({ partitions: singlePartition(driver) });
@@ -167,7 +182,7 @@ describe('produce buffer retention', () => {
   }
 
   it.each([
-    ['a long field', [writeOf(small, { topic: 'x'.repeat(large.length) })], [small]],
+    ['long names', ...paddedWithNames],
     [
       'a rejected batch',
       [writeOf(small), writeOf(large, { expectedOffset: offset(0) })],
@@ -198,7 +213,7 @@ describe('produce buffer retention', () => {
       const batches = Array.from({ length }, () => buffer);
       const partitions = batches.map((bytes) => writeOf(bytes));
       expect((await send(3, partitions, batches)).allocations).toBe(3);
-      await send(1, [writeOf(small, { topic: 'x'.repeat(large.length) })], [small]);
+      await send(1, ...paddedWithNames);
       await send(1, [writeOf(large)], [large]);
       expect((await send(3, partitions, batches)).allocations).toBe(3);
     },

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
-import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
 import { commitRequest, FakeConnection, key, loadShard } from './shard-fixture.ts';

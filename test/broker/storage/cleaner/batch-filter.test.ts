@@ -27,7 +27,7 @@ function filterBatch(chunk: Buffer, deleteRetentionMs: number) {
   const pass = { ...times, ...keys, remembered: new Set<number>(), aborted: noAborts, stuckAt: -1 };
   const emitted: Buffer[] = [];
   const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
-  Array.from(filter.take({ header, chunk }));
+  expect(filter.take({ header, chunk }).next().done).toBe(true);
   const records = decodeBatches(Buffer.concat(emitted)).flatMap((batch) => batch.records);
   return { records, horizonMs: filter.nextHorizonMs };
 }

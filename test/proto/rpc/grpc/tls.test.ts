@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { limits } from '../../../../proto/model/limits.ts';
 import { type ClientTls, GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import type { ServerTls } from '../../../../proto/runtime/node/tls.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';

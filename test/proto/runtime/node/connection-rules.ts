@@ -37,7 +37,7 @@ function listen() {
     return socket;
   };
   /** Dials 40 times, from each address in turn, and returns the sockets that `keeps` accepts. */
-  const flood = (addresses: string, keeps = (_: FakeSocket) => true): FakeSocket[] =>
+  const flood = (addresses: string, keeps = (_socket: FakeSocket) => true): FakeSocket[] =>
     Array.from({ length: 40 }).flatMap((_, index) =>
       [dial(addresses.charAt(index % addresses.length))].filter(keeps),
     );

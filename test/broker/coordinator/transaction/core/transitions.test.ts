@@ -1,9 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import {
-  type Participant,
-  type ProducerIdentity,
-  replayTransaction,
-  type TransactionState,
+import type {
+  Participant,
+  ProducerIdentity,
+  TransactionState,
 } from '../../../../../broker/coordinator/transaction/core/transaction-state.ts';
 import {
   answerInquiry,

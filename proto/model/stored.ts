@@ -5,7 +5,7 @@
  * numbers around. On the network that fails one request. In storage it would fail every later load, so
  * a message is stored only after its own decoder has read it back (rule S63).
  */
-import { HighwaterError } from '../model/errors.ts';
+import { HighwaterError } from './errors.ts';
 
 export interface StoredCodec<Message> {
   encode(message: Message): readonly Uint8Array[];
