@@ -26,7 +26,8 @@ describe('source files', () => {
     ['markers of unfinished work', /\b(TODO|FIXME|XXX)\b/],
     // Except in the command-line flags of other programs.
     ['other terms for leader and follower', /(?<!'-)\b(master|slave)\b/i],
-    ['suppressed type errors', /@ts-(ignore|nocheck|expect-error)/],
+    // Except in a string, which is text for another file.
+    ['suppressed type errors', /(?<!'\/\/ )@ts-(ignore|nocheck|expect-error)/],
     ['suppressed lint rules', /(oxlint|eslint)-disable/],
     ['focused or unfinished tests', /\b(it|test|describe)\.(only|todo|fails)\b/],
     ['markup built from strings', /dangerouslySetInnerHTML|\.innerHTML\b/],

@@ -215,7 +215,6 @@ export function deferReceipt(): DeferredReceipt {
  */
 export function failReceipt(resolve: DeferredReceipt['resolve'], error: HighwaterError): void {
   resolve({
-    // oxlint-disable-next-line unicorn/no-thenable
     then: (fulfil, reject) => Promise.resolve(error).then(rethrowAtCaller).then(fulfil, reject),
   });
 }

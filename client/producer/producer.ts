@@ -197,8 +197,7 @@ export class Producer implements AsyncDisposable {
     const sent =
       this.#tracing?.sendBatch(encoded, (traced) => this.#sendBatch(traced, options)) ??
       this.#sendBatch(encoded, options);
-    // oxlint-disable-next-line typescript/return-await -- Keeps this method in an error's stack.
-    return await sent.catch(rethrowAtCaller);
+    return sent.catch(rethrowAtCaller);
   }
 
   #sendBatch(records: readonly ProducerRecord[], options: SendBatchOptions): Promise<SentBatch> {
@@ -289,8 +288,7 @@ export class Producer implements AsyncDisposable {
       this.#options.transactionalId,
       this.#tracing,
     );
-    // oxlint-disable-next-line typescript/return-await -- Keeps this method in an error's stack.
-    return await this.#transactions.run(body).catch(rethrowAtCaller);
+    return this.#transactions.run(body).catch(rethrowAtCaller);
   }
 
   #createTransactionManager(

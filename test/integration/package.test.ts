@@ -134,16 +134,17 @@ describe('the client package', () => {
   it('has types for ES modules and CommonJS', async () => {
     const program = `import { connect } from 'highwater-client';
     void connect({ brokers: [], connectTimeoutMs: '5s' }).then((hw) =>
-      // @ts-expect-error
       hw.producer().send({ topic: 'jobs', delay: 5 }));`;
     const files = ['typed.mts', 'typed.cts'];
     for (const file of files) writeFileSync(join(service, file), program);
     const options = '--noEmit --strict --module node16 --types node --typeRoots'.split(' ');
     const args = [...files, ...options, join(root, 'node_modules/@types')];
-    expect(await run(join(root, 'node_modules/.bin/tsc'), args, service)).toMatchObject({
-      code: 0,
-      out: '',
-    });
+    const { out } = await run(join(root, 'node_modules/.bin/tsc'), args, service);
+    // The unknown option is the only error, in each file.
+    expect(out.match(/^.*error TS.*$/gm)).toEqual(
+      files.map(() => expect.stringMatching(/^typed\.[cm]ts\(3,/) as string),
+    );
+    expect(out).toContain("'delay' does not exist");
   });
 });
 

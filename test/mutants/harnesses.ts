@@ -408,17 +408,16 @@ export function getHarness(name: string): Harness {
 }
 
 /** A harness named after its file, whose seed selects one of its scenarios. */
-// oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- The caller names the module's type.
 function scenarioHarness<Module>(
   area: string,
   path: string,
-  scenarios: readonly ((module: Module) => unknown)[],
+  scenarios: readonly ModuleRunner<Module>[],
 ): Harness {
   return {
     name: basename(path, '.ts'),
     areas: [area],
     lastSeed: scenarios.length,
-    load: loader<Module>(path, (module, seed) => scenarios[seed - 1]?.(module)),
+    load: loader<Module>(path, (module, seed) => scenarios[seed - 1]?.(module, seed)),
   };
 }
 

@@ -121,10 +121,9 @@ describe('single jobs', () => {
     await refuses(admin.pauseQueue('post'), 'does not exist');
     await refuses(admin.listJobs('mail', { state: 'dead', limit: 1_001 }), 'at most 1000');
     await refuses(admin.alterQueue('mail', { rate: { limit: 0 } }), 'rate.limit 0');
-    // @ts-expect-error The name is misspelt.
-    await refuses(admin.alterQueue('mail', { config: { 'queue.pause': true } }), 'did you mean');
-    // @ts-expect-error The value is not one of the choices.
-    await refuses(admin.alterQueue('mail', { config: { 'queue.order': 'fifo' } }), 'none, key');
+    const alter = (config: Record<string, string>) => admin.alterQueue('mail', { config });
+    await refuses(alter({ 'queue.pause': 'true' }), 'did you mean');
+    await refuses(alter({ 'queue.order': 'fifo' }), 'none, key');
   });
 });
 

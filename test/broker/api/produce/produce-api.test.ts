@@ -139,18 +139,13 @@ describe('produce buffer retention', () => {
     return { ...to, records: [], batchBytes: bytes.length, ...more };
   }
 
-  /** One small batch that is appended, and 100 KB of names of topics that do not exist. */
+  const rejectedWithLongName = writeOf(small, {
+    topic: 'x'.repeat(1_000),
+    expectedOffset: offset(0),
+  });
+  /** One small batch that is appended, and 100 KB of names. */
   const paddedWithNames: [PartitionWrite[], Buffer[]] = [
-    [
-      writeOf(small),
-      ...Array.from({ length: 100 }, () =>
-        writeOf(small, {
-          topicId: '' as typeof topic,
-          topic: 'x'.repeat(1_000),
-          partition: partitionNumber(1),
-        }),
-      ),
-    ],
+    [writeOf(small), ...Array.from({ length: 100 }, () => rejectedWithLongName)],
     Array.from({ length: 101 }, () => small),
   ];
 
