@@ -68,19 +68,23 @@ export async function expectRateHolds(): Promise<void> {
   ok(values.length > 0.8 * turns, `only ${values.length} jobs were delivered in ${turns} turns`);
 }
 
-/** Cancels the middle job of a key, and then another just before the node loses power. */
+/** Cancels the middle job of a key, and then two more just before the node loses power. */
 export async function expectCancelHolds(): Promise<void> {
   const q = await startQueue({ order: 'key' });
   const { admin } = q.client;
   const deliverAt = q.clock.wall() + 3_600_000;
-  const jobs = [{ value: 'a', deliverAt }, { value: 'b' }, { value: 'c' }, { value: 'd' }];
+  const jobs = [{ value: 'a', deliverAt }, ...['b', 'c', 'd', 'e'].map((value) => ({ value }))];
   await q.run(q.producer.sendBatch(jobs.map((job) => ({ ...job, topic: 'jobs', key: 'k' }))));
   const values = collect(q);
   await q.run(admin.cancelJob('mail', 'jobs/0@1'));
   await q.run(q.pause(1_000));
   deepStrictEqual(values, [], 'S79 a cancellation let a job overtake another of its key');
   const node = leaderOf(q, 0);
-  await q.run(admin.cancelJob('mail', 'jobs/0@3').then(() => node.losePower()));
+  // An early confirmation would leave the second change waiting behind the first one's slow write.
+  node.slowDown(100);
+  await q.run(admin.cancelJob('mail', 'jobs/0@3'));
+  await q.run(admin.cancelJob('mail', 'jobs/0@4').then(() => node.losePower()));
+  node.slowDown(0);
   node.start();
   await q.run(admin.retryJob('mail', 'jobs/0@0'));
   await q.drained();
