@@ -5,7 +5,7 @@ import { totalLength } from '../../proto/model/buffer-retention.ts';
 import {
   deadLetterHeaderPrefix,
   deadLetterKey,
-  isDeadLetterHeader,
+  isCopiedHeader,
   kafkaDeadLetterHeaderPrefix,
 } from '../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
@@ -186,7 +186,7 @@ function buildLetter(
     return withStack([{ ...pointer, key: undefined, value: undefined }, pointer]);
   const headers = cursor
     .headers(maxExaminedHeaders)
-    .filter((header) => !isDeadLetterHeader(header))
+    .filter(isCopiedHeader)
     .map(({ key, value }) => ({ key, value: value ?? undefined }));
   const record = { key: cursor.key() ?? undefined, value: cursor.value() ?? undefined, headers };
   const explained = { ...record, headers: [...headers, ...explanation] };

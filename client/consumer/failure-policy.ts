@@ -2,7 +2,7 @@
 import {
   deadLetterHeaderPrefix,
   deadLetterKey,
-  isDeadLetterHeader,
+  isCopiedHeader,
 } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
@@ -160,7 +160,7 @@ function buildDeadLetters(
     stack: describeStack(error),
   };
   const brief = { ...origin, error: text.slice(0, maxBriefErrorLength) };
-  const kept = record.headers.filter((header) => !isDeadLetterHeader(header));
+  const kept = record.headers.filter(isCopiedHeader);
   const copies = [full, brief, {}].map((details) => ({
     topic,
     key: record.key,

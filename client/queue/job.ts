@@ -2,6 +2,8 @@
 
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import { maxReasonLength } from '../../proto/model/delivery.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { describeError, describeStack } from '../errors.ts';
 import type { ReadRecord } from '../reader/read-record.ts';
@@ -13,6 +15,7 @@ import {
   validateOptions,
 } from '../validation.ts';
 import type { Acquisition } from './acquisition.ts';
+import { describeJob, type WorkerContext } from './worker-context.ts';
 
 /** A record from a queue, with the methods that settle it. */
 export type Job<Item = ReadRecord> = Item & JobControls;
@@ -31,7 +34,10 @@ export interface JobControls {
   readonly signal: AbortSignal;
   /** Finishes the job. Once this resolves, the queue never delivers it again. */
   ack(): Promise<void>;
-  /** Fails this attempt. The job is delivered again later, or is dead if it has no attempts left. */
+  /**
+   * Fails this attempt. The job is delivered again later, or is dead if it has no attempts left.
+   * @throws `DELAY_TOO_LONG` if retention would delete the job before `afterMs`. It is then still unsettled.
+   */
   retry(options?: JobRetryOptions): Promise<void>;
   /**
    * Gives the job back for later, without using an attempt. With key order, it holds back its key.
@@ -61,7 +67,16 @@ const acquisitions = new WeakMap<JobControls, Acquisition>();
 const staged = new WeakSet<Acquisition>();
 
 /** Turns a raw or decoded record into a job. */
-export function createJob<Item extends object>(record: Item, acquisition: Acquisition): Job<Item> {
+export function createJob<Item extends object>(
+  context: WorkerContext,
+  record: Item,
+  acquisition: Acquisition,
+): Job<Item> {
+  const checkedMs = (delay: Duration, label: string): number => {
+    const delayMs = toDelayMs(delay, label);
+    checkRetention(context, acquisition.received.record, delayMs);
+    return delayMs;
+  };
   const controls: JobControls = {
     attempt: acquisition.received.attempt,
     maxAttempts: acquisition.received.maxAttempts,
@@ -71,13 +86,13 @@ export function createJob<Item extends object>(record: Item, acquisition: Acquis
     async retry(options = {}) {
       const { afterMs, reason } = validateOptions(options, 'retry');
       rejectUnknownOptions(options, { afterMs, reason }, 'retry');
-      const delayMs = afterMs === undefined ? undefined : toDelayMs(afterMs, 'afterMs');
+      const delayMs = afterMs === undefined ? undefined : checkedMs(afterMs, 'afterMs');
       // The caller cannot tell how far a failed transaction got. The broker retries what reached it.
       if (acquisition.verdict?.transaction !== undefined) return;
       await acquisition.settle({ type: 'release', delayMs, ...causeOf(reason) });
     },
     async postpone(delay) {
-      await acquisition.settle({ type: 'return', delayMs: toDelayMs(delay, 'postpone') });
+      await acquisition.settle({ type: 'return', delayMs: checkedMs(delay, 'postpone') });
     },
   };
   const job = Object.assign(record, controls);
@@ -91,6 +106,20 @@ function toDelayMs(delay: Duration, label: string): number {
     return Math.ceil(ms);
   throw invalidRequest(
     `${label} ${formatValue(delay)}: expected milliseconds from 0, or a duration such as "5m"`,
+  );
+}
+
+/** Refuses a delay during which retention could drop the job, as a broker does when it is produced (S82). */
+function checkRetention(context: WorkerContext, record: ReadRecord, delayMs: number): void {
+  const topic = context.metadata.view.topicsByName.get(record.topic);
+  if (topic === undefined || delayMs === 0) return;
+  const { maxJobAgeMs = Infinity } = readTopicSettings(topic.config, topic.defaults);
+  const ageMs = record.timestamp < 0 ? 0 : context.runtime.clock.wall() - record.timestamp;
+  const leftMs = Math.max(0, Math.floor(maxJobAgeMs - ageMs));
+  if (delayMs <= leftMs) return;
+  throw new HighwaterError(
+    'DELAY_TOO_LONG',
+    `the job at ${describeJob(context, record).place} cannot wait ${delayMs} ms, because retention may delete it in ${leftMs} ms; produce it again, or raise the topic's retention.ms or queue.retention.extension.ms`,
   );
 }
 

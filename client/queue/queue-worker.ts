@@ -253,7 +253,7 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
     const { record } = acquisition.received;
     const topic = this.#topics?.get(record.topic);
     const item: object = topic instanceof Topic ? await decodeRecord(topic, record) : record;
-    return createJob(item as Item & object, acquisition);
+    return createJob(this.#context, item as Item & object, acquisition);
   }
 
   async #handle(acquisition: Acquisition, handler: JobHandler<Item>): Promise<void> {

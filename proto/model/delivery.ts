@@ -24,8 +24,16 @@ export const maxStackLength = 4_096;
 /** How long a new leader keeps records for the worker that holds them, unless locks are shorter. */
 export const reclaimGraceMs = 15_000;
 
-export function isDeadLetterHeader({ key }: { readonly key: string }): boolean {
-  return key.startsWith(deadLetterHeaderPrefix) || key.startsWith(kafkaDeadLetterHeaderPrefix);
+/**
+ * Whether a header is copied into a dead letter, and back out of it. An earlier letter's explanation is
+ * not. Nor is the due time: a record can fail before it, and a topic refuses one beyond its retention.
+ */
+export function isCopiedHeader({ key }: { readonly key: string }): boolean {
+  return !(
+    key.startsWith(deadLetterHeaderPrefix) ||
+    key.startsWith(kafkaDeadLetterHeaderPrefix) ||
+    key === deliverAtHeader
+  );
 }
 
 /** The headers of a dead letter's copy in its original partition. Other queues skip such a record. */
@@ -43,10 +51,8 @@ export function toRedriveHeaders(
   const fact = (name: string) =>
     headers.findLast(({ key }) => key === deadLetterHeaderPrefix + name)?.value?.toString();
   const { group, origin } = redriveHeaders;
-  // The job may have died before its due time, if an operator ended its delay.
-  const outdated: readonly string[] = [group, origin, deliverAtHeader];
   const kept = headers
-    .filter((header) => !isDeadLetterHeader(header) && !outdated.includes(header.key))
+    .filter((header) => isCopiedHeader(header) && header.key !== group && header.key !== origin)
     .map(({ key, value }): [string, Buffer | null] => [key, value]);
   return [
     [group, fact('group') ?? null],

@@ -46,6 +46,13 @@ describe('dead-lettering', () => {
     expect([String(letter?.key), letter?.text()]).toEqual(['orders/0@0', 'v']);
   });
 
+  it('leaves out the due time, which a topic with shorter retention would refuse', async () => {
+    const hw = await setUp();
+    await cluster.run(hw.producer().send({ topic: 'orders', value: 'v', deliverAt: new Date() }));
+    const [letter] = await deadLetters(hw, 1);
+    expect([letter?.text(), letter?.header('highwater.deliver-at')]).toEqual(['v', undefined]);
+  });
+
   it('rejects a missing topic before handling any record', async () => {
     const hw = await setUp();
     await cluster.run(hw.producer().send({ topic: 'orders', value: 'v' }));

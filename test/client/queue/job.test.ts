@@ -32,6 +32,26 @@ describe('Job.postpone', () => {
     await expect(job.retry({ after: 5 } as never)).rejects.toThrow('afterMs');
     await q.run(job.ack());
   });
+
+  it('refuses to outlast retention, which makes the job dead instead of dropped', async () => {
+    const q = await startQueue();
+    const retention = { 'retention.ms': '1h', 'queue.retention.extension.ms': '1h' } as const;
+    await q.run(q.client.admin.alterTopic('jobs', retention));
+    const timestamp = Math.floor(q.clock.wall()) - 3_600_000;
+    const values = ['fits', 'postpones', 'retries'];
+    await q.run(q.producer.sendBatch(values.map((value) => ({ topic: 'jobs', value, timestamp }))));
+    void q.client.queue('mail').run((job) => {
+      if (job.text() === 'retries') return job.retry({ afterMs: '61m' });
+      return job.postpone(job.text() === 'fits' ? '59m' : '61m');
+    });
+    await q.run(q.pause(1_000));
+    expect(await q.describe()).toMatchObject({ delayed: 1, dead: 2 });
+    const letters = await q.read('dead');
+    expect(letters.map((letter) => letter.text())).toEqual(['postpones', 'retries']);
+    expect(String(letters[0]?.header('highwater.dead-letter.error'))).toMatch(
+      /cannot wait 3660000 ms, because retention/,
+    );
+  });
 });
 
 describe('a settled job', () => {
@@ -83,6 +103,17 @@ describe("a job's dead letter", () => {
       'a',
       'jobs',
     ]);
+  });
+
+  it('has the content of a job that died long before it was due', async () => {
+    const q = await startQueue();
+    await q.run(q.client.admin.alterTopic('jobs', { 'retention.ms': '90d' }));
+    const deliverAt = q.clock.wall() + 30 * 86_400_000;
+    await q.run(q.producer.send({ topic: 'jobs', value: 'early', deliverAt }));
+    await q.run(q.client.admin.retryJob('mail', 'jobs/0@0'));
+    await q.run((await q.take()).job.reject());
+    await q.drained();
+    expect((await q.read('dead')).map((letter) => letter.text())).toEqual(['early']);
   });
 
   it('has its stack when thousands of jobs fail at once', { tags: 'slow' }, async () => {
