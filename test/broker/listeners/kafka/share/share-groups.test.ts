@@ -123,6 +123,21 @@ describe('ShareFetch and ShareAcknowledge', () => {
     expect((await second.fetch())?.acquiredRecords[0]).toMatchObject({ firstOffset: 0 });
   });
 
+  it("obey the queue's pause and rate, even within a batch", async () => {
+    await shareGroup('limited');
+    const consumer = await shareConsumer('limited', 'a');
+    await run(client.admin.pauseQueue('limited'));
+    expect((await consumer.fetch())?.acquiredRecords ?? []).toEqual([]);
+    await run(client.admin.alterQueue('limited', { rate: { limit: 1 } }));
+    await run(client.admin.resumeQueue('limited'));
+    const startMs = time.clock.now();
+    for (const at of [0, 1, 2])
+      expect((await consumer.fetch())?.acquiredRecords).toEqual([
+        { firstOffset: at, lastOffset: at, deliveryCount: 1 },
+      ]);
+    expect(time.clock.now() - startMs).toBeGreaterThan(1_000);
+  });
+
   it('name the leader when sent to a follower', async () => {
     await shareGroup('misrouted');
     const consumer = await shareConsumer('misrouted', 'a', 3);
