@@ -62,7 +62,7 @@ function unauthenticatedMessage(
 ): string {
   if (token !== undefined) return 'unknown bearer token';
   if (subject !== undefined)
-    return `no bearer token was sent, and the client certificate (${certificatePrefix}${subject}) is not in the tokens file`;
+    return `no bearer token was sent, and the client certificate (${certificatePrefix}${subject}) is not in the tokens file; sign in with a user and password or a token, or add the certificate to that file`;
   const message =
     'authentication required: sign in with a user and password, or send a bearer token (authorization: Bearer TOKEN)';
   return acceptsCertificates ? `${message} or a known client certificate` : message;

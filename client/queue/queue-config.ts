@@ -12,6 +12,7 @@ import {
   formatValue,
   invalidRequest,
   rejectUnknownOptions,
+  toMs,
   validateCount,
   validateList,
   validateOptions,
@@ -133,13 +134,17 @@ export function toSettingChanges(options: QueueConfig): {
     'retry',
   );
   validateList(topics ?? [], 'topics');
+  if (deadLetter !== undefined && typeof deadLetter !== 'string')
+    throw invalidRequest(
+      `deadLetter: expected a topic name, as in deadLetter: 'emails.failed', or '' for none`,
+    );
   const named: StoredQueueConfig = {
     'queue.topics': topics?.map(topicNameOf).join(','),
     'share.auto.offset.reset': from,
     'share.delivery.count.limit': deliveryLimit(attempts, retry.retries),
-    'share.record.lock.duration.ms': lockMs,
-    'queue.backoff.min.ms': retry.initialDelayMs,
-    'queue.backoff.max.ms': retry.maxDelayMs,
+    'share.record.lock.duration.ms': toMs(lockMs, 'lockMs'),
+    'queue.backoff.min.ms': toMs(retry.initialDelayMs, 'retry.initialDelayMs'),
+    'queue.backoff.max.ms': toMs(retry.maxDelayMs, 'retry.maxDelayMs'),
     'queue.delays': delays,
     'queue.order': order,
     'errors.deadletterqueue.topic.name': deadLetter,
@@ -173,10 +178,14 @@ function deliveryLimit(
 function rateSettings(rate: QueueConfig['rate']): StoredQueueConfig {
   if (rate === undefined) return {};
   if (rate === null) return { 'queue.rate.limit': 0 };
-  const { limit, intervalMs = 1_000 } = validateOptions(rate, 'rate');
+  if (typeof rate !== 'object')
+    throw invalidRequest(
+      `rate ${formatValue(rate)}: expected an object such as { limit: 50, intervalMs: '1s' }, or null for no limit`,
+    );
+  const { limit, intervalMs = 1_000 } = rate;
   rejectUnknownOptions(rate, { limit, intervalMs }, 'rate');
   return {
     'queue.rate.limit': validateCount(limit, 1, 'rate.limit'),
-    'queue.rate.interval.ms': intervalMs,
+    'queue.rate.interval.ms': toMs(intervalMs, 'rate.intervalMs'),
   };
 }

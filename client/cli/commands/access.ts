@@ -309,7 +309,8 @@ export const quotaCapacityCommand: Command = {
     {
       name: 'heap',
       value: 'SIZE',
-      description: 'Sizes the limits on state for this heap, which every broker must have.',
+      description:
+        'Size the limits on state for this heap. A broker with a smaller heap keeps lower limits.',
     },
     ...clusterOptions,
   ],

@@ -33,6 +33,15 @@ describe("a queue's options", () => {
     [{ retry: { initialDelay: 5 } }, 'expected initialDelayMs'],
     [{ retry: 3 }, 'retry: expected an object'],
     [{ topics: 'jobs' }, 'topics: expected a list'],
+    [{ deadLetter: { topic: 'failed' } }, 'deadLetter: expected a topic name'],
+    [{ rate: '5/s' }, 'rate "5/s": expected an object such as { limit: 50'],
+    [
+      { lockMs: '5 minutes' },
+      'lockMs "5 minutes": expected a number of milliseconds or a duration',
+    ],
+    [{ retry: { initialDelayMs: 'soon' } }, 'retry.initialDelayMs "soon": expected'],
+    [{ retry: { maxDelayMs: 'soon' } }, 'retry.maxDelayMs "soon": expected'],
+    [{ rate: { limit: 5, intervalMs: 'minute' } }, 'rate.intervalMs "minute": expected'],
   ])('refuse %j', (options, message) => {
     expect(() => toSettingChanges(options as QueueConfig)).toThrow(message);
   });
