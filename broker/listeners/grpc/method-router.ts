@@ -60,13 +60,20 @@ export class MethodRouter {
       const account = this.#admission.statePools
         .openSession(context.principal)
         .reserve(sessionBytes.call);
-      const session = binding.open(context, {
-        send: (response, onSent) => stream.send(binding.encode(response), onSent),
-        pause: () => stream.pause(),
-        resume: () => stream.resume(),
-        end: () => stream.end(),
-        cancel: (error) => stream.cancel(error),
-      });
+      let session: StreamSession<Request>;
+      try {
+        session = binding.open(context, {
+          send: (response, onSent) => stream.send(binding.encode(response), onSent),
+          pause: () => stream.pause(),
+          resume: () => stream.resume(),
+          end: () => stream.end(),
+          cancel: (error) => stream.cancel(error),
+        });
+      } catch (caught) {
+        // A stream that is refused here, such as for lack of a permission, never gets `onClose`.
+        account.close();
+        throw caught;
+      }
       const unwatch = this.#admission.watchPermissions(context, call, (error) =>
         stream.cancel(error),
       );

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import {
@@ -60,6 +61,22 @@ describe('a state quota', () => {
     await run(first.channel.close());
     await world.time.advance(100);
     expect(await watch('d', asTenant).outcome).toBe('watching');
+  });
+
+  it('charges nothing for a stream that was denied', async () => {
+    const { world, cluster, run, usage } = await startWithQuota(10);
+    const channel = cluster.clientRuntime('a').connector.connect(cluster.addresses[0] ?? '', 'a');
+    await world.time.advance(100);
+    const before = await usage('sessions');
+    const closed = new Promise((onClose) =>
+      channel.stream(
+        adminService.watchEvents,
+        { onMessage: () => undefined, onClose },
+        { headers: { authorization: 'Bearer tenant' } },
+      ),
+    );
+    expect(await run(closed)).toMatchObject({ code: 'PERMISSION_DENIED' });
+    expect(await usage('sessions')).toEqual(before);
   });
 
   it('lets only an administrator charge another principal', async () => {
