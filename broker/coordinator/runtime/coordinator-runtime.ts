@@ -450,7 +450,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
 
   /** Replaces a shard, unless a change of leadership has already done so. */
   #reload(replica: Partition, shard: Shard): void {
-    shard.close();
+    this.#closeShard(shard);
     this.#reconcile(replica);
     const current = this.#shards.get(replica);
     if (current?.shard === shard) this.#load(replica, current.epoch);

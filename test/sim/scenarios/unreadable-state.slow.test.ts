@@ -165,6 +165,10 @@ describe('a coordinator with an unreadable record', () => {
     expect(await repair(`${name} --accept-loss`)).toMatchObject({ code: 0 });
     expect(await committed()).toMatchObject([{ committedOffset: 7 }]);
     expect(await metric()).toBe(0);
+    // The only group is charged once, not also by the shard that failed to load.
+    const { state } = await run(scenario.client.admin.quotas.usage(node.id));
+    const charge = state.find(({ kind }) => kind === 'groups') ?? expect.unreachable();
+    expect(charge.bytes).toBe(charge.poolBytes);
     await moveLeader(scenario, groupsTopic, partition);
     expect(await health()).toMatchObject({ code: 0 });
     expect((await repair(`${name} --accept-loss`)).err).toContain('needs no repair');
