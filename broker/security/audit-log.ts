@@ -11,6 +11,7 @@
 import type { Acl } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
+import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
@@ -35,8 +36,8 @@ type AuditKind = keyof typeof kinds;
 const sourceShare = 0.1;
 /** Characters of a request per line. Log collectors split or discard much longer lines. */
 const partLength = 16 * 1024;
-/** Longer than any name. */
-const maxStringLength = 4 * 1024;
+/** The longest value that a change can store. */
+const maxStringLength = limits.maxKafkaStringBytes;
 /** The pace of long requests and of changes over their limit, which keeps the log's buffer from overflowing. */
 const pacedLengthPerSecond = 4 * 1024 * 1024;
 const lineOverheadLength = 256;

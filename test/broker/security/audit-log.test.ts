@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { limits } from '../../../proto/model/limits.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 
@@ -69,6 +70,18 @@ describe('AuditLog', () => {
       JSON.stringify(request),
     );
     expect(lines.at(-1)?.fields).toMatchObject({ sequence: 1, part: lines.length, isLast: true });
+  });
+
+  it('logs the end of the longest value that a setting can have', async () => {
+    const { time, lines, audit } = setUp();
+    const request = { topics: 'wages'.padStart(limits.maxKafkaStringBytes, 'a,') };
+    await time.complete(
+      audit.change(principal('anna'), 'alterQueue', request, async () => true),
+      1_000,
+    );
+    expect(lines.map(({ fields }) => fields?.['requestText']).join('')).toBe(
+      JSON.stringify(request),
+    );
   });
 
   it('logs every change of a request that makes thousands of them', async () => {
