@@ -6,9 +6,11 @@
  */
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
+import { validateName } from '../../../proto/model/acls.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import type { RouteOwner } from '../../../proto/model/users.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import type { Admission } from '../admission.ts';
 import type { RequestContext } from '../request.ts';
 
 /**
@@ -32,8 +34,11 @@ export function claimRoute(
   if (namedOwner === undefined) return owner;
   // Whoever may alter the cluster can grant any right anyway.
   admission.authorize(context, 'alter', { kind: 'cluster' });
-  for (const [field, value = ''] of Object.entries(owner))
-    checkClientName(`route owner's ${field}`, value, 0);
+  // This is the rule for users' names. A stricter one would let a single user make a restore fail.
+  for (const [field, value] of Object.entries(owner)) {
+    const problem = value ? validateName(`route owner's ${field}`, value) : undefined;
+    if (problem !== undefined) throw new HighwaterError('INVALID_REQUEST', problem);
+  }
   return owner;
 }
 

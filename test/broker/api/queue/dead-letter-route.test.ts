@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { CredentialOptions } from '../../../../client/connection/credentials.ts';
 import { queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
+import { limits } from '../../../../proto/model/limits.ts';
 import { acl } from '../../../support/acls.ts';
 import { type LoginNode, password, startLoginNode } from '../../security/login/login-node.ts';
 
@@ -53,6 +54,22 @@ describe("a dead-letter route's owner", { tags: 'slow' }, () => {
     expect(await reasonWith('new robot admin')).toBeUndefined();
     expect(await reasonWith('new robot none')).toContain('lacks the write permission');
     expect(await reasonWith('new other admin')).toContain('no longer exists');
+  });
+
+  it('can be restored if it has the longest name that a user may have', async () => {
+    const name = '€'.repeat(limits.maxClientIdBytes);
+    await node.root.admin.users.set(name, { password });
+    await node.root.context.calls.change(queueService.createQueue, {
+      requestId: '',
+      name: 'restored',
+      config: new Map([
+        ['queue.topics', 'orders'],
+        ['errors.deadletterqueue.topic.name', 'dead'],
+      ]),
+      validateOnly: false,
+      routeOwner: { name, source: 'users', host: '127.0.0.1' },
+    });
+    expect((await node.root.admin.describeQueue('restored')).deadLetterOwner).toContain(name);
   });
 
   it('can be named only by an administrator', async () => {
