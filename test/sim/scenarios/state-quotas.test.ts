@@ -6,6 +6,7 @@ import {
   expectAssignmentLimited,
   expectQueuePartitionsLimited,
   expectQuotaHolds,
+  expectWaitingJobsLimited,
   startWithQuota,
   writers,
 } from './state-quotas.ts';
@@ -24,6 +25,12 @@ describe('a state quota', () => {
     "limits a queue's partitions, and opens the rest once there is room",
     { tags: 'slow' },
     expectQueuePartitionsLimited,
+  );
+
+  it(
+    "leaves a queue's later jobs in the log until there is room for the waiting ones",
+    { tags: 'slow' },
+    expectWaitingJobsLimited,
   );
 
   it(

@@ -179,3 +179,22 @@ export async function expectAssignmentLimited(): Promise<void> {
   await setQuota(0);
   strictEqual(await assignedCount(), 40);
 }
+
+/** A queue has more delayed jobs than its owner has room for, and a ready one behind them. */
+export async function expectWaitingJobsLimited(): Promise<void> {
+  const { world, run, tenant, setQuota, usage } = await startWithQuota(1);
+  await run(tenant.admin.createQueue({ name: 'mail', topics: ['jobs'] }));
+  const producer = tenant.producer();
+  const delayed = { topic: 'jobs', value: 'later', deliverAt: world.time.clock.wall() + 3_600_000 };
+  for (let batch = 0; batch < 20; batch++)
+    await run(producer.sendBatch(Array.from({ length: 1_000 }, () => delayed)));
+  await run(producer.send({ topic: 'jobs', value: 'now' }));
+  const done: unknown[] = [];
+  void tenant.queue('mail').run((job) => void done.push(job.text()));
+  await world.time.advance(5_000);
+  deepStrictEqual(done, [], 'S66 the queue tracked waiting jobs beyond its quota');
+  ok(await usage('queue-records'));
+  await setQuota(0);
+  await world.time.advance(5_000);
+  deepStrictEqual(done, ['now']);
+}
