@@ -21,6 +21,7 @@ import {
   decideWrite,
   parseShareKey,
   type QueueRecord,
+  queueIdOf,
   readBlocks,
   type ShareHead,
   type ShareStore,
@@ -51,8 +52,7 @@ export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueC
     { topic, stateKind: 'queues', createShard: (shard) => new QueueShard(shard, image) },
     options,
   );
-  const shardOf = ({ share }: { readonly share: string }) =>
-    runtime.shardFor(parseShareKey(share).queueId);
+  const shardOf = ({ share }: { readonly share: string }) => runtime.shardFor(queueIdOf(share));
   calls.handle(brokerMethods.openShare, async (request) =>
     shardOf(request).open(request, random.uuid()),
   );
@@ -68,22 +68,18 @@ export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueC
     await shardOf(request).change((store) => decideReplace(store, request));
     return {};
   });
-  calls.handle(brokerMethods.listShares, async ({ queueId }) => ({
-    shares: await runtime
-      .shardFor(queueId)
-      .read(({ heads }) =>
-        [...heads]
-          .filter(([share]) => share.startsWith(`${queueId}/`))
-          .map(([share, { position }]) => ({ share, position })),
-      ),
-  }));
-  calls.handle(brokerMethods.findShares, async ({ shares }) => {
-    const [first] = shares;
+  const listShares = async (queueIds: readonly string[]) => {
+    const [first] = queueIds;
     if (first === undefined) return { shares: [] };
-    return shardOf({ share: first }).read(({ heads }) => ({
-      shares: shares.map((share) => ({ share, position: heads.get(share)?.position })),
+    const wanted = new Set(queueIds);
+    return runtime.shardFor(first).read(({ heads }) => ({
+      shares: [...heads]
+        .filter(([share]) => wanted.has(queueIdOf(share)))
+        .map(([share, { position }]) => ({ share, position })),
     }));
-  });
+  };
+  calls.handle(brokerMethods.listShares, ({ queueId }) => listShares([queueId]));
+  calls.handle(brokerMethods.findShares, ({ queueIds }) => listShares(queueIds));
   return runtime;
 }
 

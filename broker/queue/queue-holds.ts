@@ -4,16 +4,23 @@
  * Every broker polls the queues' coordinators itself, because a follower with a full disk hears nothing
  * from its leader. A stored start offset rises only over finished records, so an old one is safe
  * unless an operator has just moved the queue back. An unknown one counts as 0.
+ *
+ * Queues times partitions can be far more than a node can hold, so nothing here enumerates those pairs.
+ * The work is bounded by the share partitions that are stored, which state quotas limit.
  */
 
 import { brokerMethods } from '../../proto/link/methods.ts';
-import { type MetadataImage, type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
+import {
+  type MetadataImage,
+  type QueueImage,
+  type TopicImage,
+  topicNamed,
+} from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import { coordinatorPartition, type MetadataSource } from '../cluster/metadata-source.ts';
 import type { QueueHold } from '../storage/core/log-policies.ts';
@@ -36,22 +43,25 @@ export interface HoldingQueue {
   readonly isProgressUnknown: boolean;
 }
 
-interface HostedShare {
-  readonly key: string;
-  readonly queue: QueueImage;
-  readonly topic: string;
+/** The result of a poll. */
+interface Progress {
+  /** By share key. */
+  readonly starts: Map<string, number>;
+  /** The queues whose coordinator did not respond. */
+  readonly unreachable: QueueImage[];
+  /** The names of the topics on this broker that wait for queues. */
+  readonly topics: ReadonlySet<string>;
 }
 
 const maxPollIntervalMs = 10_000;
-const sharesPerCall = 1_000;
+const queuesPerCall = 1_000;
 /** Any backlog delays compaction a little, which is not worth reporting. */
 const reportedCompactionDelayMs = 3_600_000;
 
 export class QueueHolds {
   readonly #options: QueueHoldsOptions;
   readonly #queuesByTopic = new WeakMap<MetadataImage['queues'], Map<string, QueueImage[]>>();
-  /** The result of the last poll: start offsets by share key, and the shares that got no response. */
-  #progress = { starts: new Map<string, number>(), unreachable: [] as HostedShare[] };
+  #progress: Progress = { starts: new Map(), unreachable: [], topics: new Set() };
 
   constructor(options: QueueHoldsOptions) {
     this.#options = options;
@@ -78,10 +88,16 @@ export class QueueHolds {
   }
 
   /** Returns undefined if no queue lists the partition's topic. */
-  holdOn(partition: TopicIdPartition): QueueHold | undefined {
-    const topic = this.#options.metadata.image.topics.get(partition.topicId);
-    const starts = this.#sharesOf(partition).map(({ key }) => this.#progress.starts.get(key) ?? 0);
-    if (topic === undefined || starts.length === 0) return undefined;
+  holdOn({ topicId, partition }: TopicIdPartition): QueueHold | undefined {
+    const topic = this.#options.metadata.image.topics.get(topicId);
+    if (topic === undefined) return undefined;
+    const starts: number[] = [];
+    for (const { queueId } of this.#queuesOn(topic)) {
+      const key = shareKey({ queueId, topicId, partition });
+      starts.push(this.#progress.starts.get(key) ?? 0);
+      if (!this.#progress.starts.has(key)) break;
+    }
+    if (starts.length === 0) return undefined;
     return { from: Math.min(...starts), extensionMs: topic.settings.queueExtensionMs };
   }
 
@@ -93,7 +109,9 @@ export class QueueHolds {
       if (metadata.image.queues.get(queue)?.settings.topics.includes(topic))
         found.set(`${topic}/${queue}`, { queue, topic, isProgressUnknown });
     };
-    for (const { queue, topic } of this.#progress.unreachable) add(queue, topic, true);
+    for (const queue of this.#progress.unreachable)
+      for (const topic of queue.settings.topics)
+        if (this.#progress.topics.has(topic)) add(queue, topic, true);
     for (const leader of this.#options.shareLeaders()) {
       const topic = metadata.image.topics.get(leader.id.topicId);
       const ageMs = clock.wall() - (leader.stats()?.oldestTimestampMs ?? Infinity);
@@ -107,18 +125,18 @@ export class QueueHolds {
     const stateTopic = topicNamed(this.#options.metadata.image, queuesTopic);
     if (stateTopic === undefined) return;
     const starts = new Map<string, number>();
-    const unreachable: HostedShare[] = [];
-    const byShard = groupBy(await this.#hostedShares(), ({ queue }) =>
-      coordinatorPartition(queue.queueId, stateTopic),
-    );
+    const unreachable: QueueImage[] = [];
+    const topics = this.#hostedTopics();
+    const queues = new Set(topics.flatMap((topic) => this.#queuesOn(topic)));
+    const byShard = groupBy(queues, ({ queueId }) => coordinatorPartition(queueId, stateTopic));
     const polls = Array.from(byShard, async ([partition, rest]) => {
       while (rest.length > 0) {
-        const page = rest.splice(0, sharesPerCall);
+        const page = rest.splice(0, queuesPerCall);
         const response = await calls
           .toLeader(
             { topicId: stateTopic.topicId, partition },
             brokerMethods.findShares,
-            { shares: page.map(({ key }) => key) },
+            { queueIds: page.map(({ queueId }) => queueId) },
             { timeoutMs: queueCallTimeoutMs },
           )
           .catch(() => undefined);
@@ -128,32 +146,25 @@ export class QueueHolds {
       }
     });
     await Promise.all(polls);
-    this.#progress = { starts, unreachable };
+    this.#progress = { starts, unreachable, topics: new Set(topics.map(({ name }) => name)) };
   }
 
-  async #hostedShares(): Promise<HostedShare[]> {
-    const slice = new TimeSlice(this.#options.clock, { maxItems: sharesPerCall });
-    const shares: HostedShare[] = [];
-    for (const replica of this.#options.replicas()) {
-      const added = this.#sharesOf(replica);
-      shares.push(...added);
-      slice.spend(1 + added.length);
-      if (slice.isExhausted) await slice.yield();
-    }
-    return shares;
+  /** The topics that have a replica here, and wait for a queue. */
+  #hostedTopics(): TopicImage[] {
+    const { topics } = this.#options.metadata.image;
+    const ids = new Set(Array.from(this.#options.replicas(), ({ topicId }) => topicId));
+    return [...ids]
+      .flatMap((topicId) => topics.get(topicId) ?? [])
+      .filter((topic) => this.#queuesOn(topic).length > 0);
   }
 
-  #sharesOf({ topicId, partition }: TopicIdPartition): HostedShare[] {
-    const { topics, queues } = this.#options.metadata.image;
-    const topic = topics.get(topicId);
-    if (topic === undefined || topic.settings.queueExtensionMs === 0) return [];
+  /** The queues that a topic waits for. */
+  #queuesOn({ name, settings }: TopicImage): readonly QueueImage[] {
+    if (settings.queueExtensionMs === 0) return [];
+    const { queues } = this.#options.metadata.image;
     const byTopic = this.#queuesByTopic.get(queues) ?? indexByTopic(queues.values());
     this.#queuesByTopic.set(queues, byTopic);
-    return (byTopic.get(topic.name) ?? []).map((queue) => ({
-      key: shareKey({ queueId: queue.queueId, topicId, partition }),
-      queue,
-      topic: topic.name,
-    }));
+    return byTopic.get(name) ?? [];
   }
 }
 

@@ -89,6 +89,10 @@ export function shareKey({ queueId, topicId, partition }: ShareId): string {
   return `${queueId}/${partitionKey(topicId, partition)}`;
 }
 
+export function queueIdOf(key: string): string {
+  return key.slice(0, key.indexOf('/'));
+}
+
 export function parseShareKey(key: string): ShareId {
   const slash = key.indexOf('/');
   return {

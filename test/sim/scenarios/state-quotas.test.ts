@@ -1,6 +1,8 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { BrokerCalls } from '../../../broker/cluster/broker-calls.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import { brokerMethods } from '../../../proto/link/methods.ts';
 import { revision } from '../../../proto/model/offset.ts';
 import {
   expectAssignmentLimited,
@@ -32,6 +34,24 @@ describe('a state quota', () => {
     { tags: 'slow' },
     expectWaitingJobsLimited,
   );
+
+  it("keeps retention's poll of a queue from growing with partitions that it refused", {
+    tags: 'slow',
+  }, async () => {
+    const { world, run, operator, tenant } = await startWithQuota(3);
+    const toLeader = vi.spyOn(BrokerCalls.prototype, 'toLeader');
+    onTestFinished(() => toLeader.mockRestore());
+    const nextPoll = async () => {
+      toLeader.mockClear();
+      await world.time.advance(12_000);
+      return toLeader.mock.calls.findLast(([, method]) => method === brokerMethods.findShares)?.[2];
+    };
+    await run(tenant.admin.createQueue({ name: 'mail', topics: ['jobs'] }));
+    const before = await nextPoll();
+    expect(before).toBeDefined();
+    await run(operator.admin.addPartitions('jobs', 20));
+    expect(await nextPoll()).toEqual(before);
+  });
 
   it(
     "limits a group's assignment when a topic grows, until there is room",

@@ -679,30 +679,30 @@ export const ShareListing = {
   },
 };
 
-/** Asks for the positions of share partitions that one partition of `__queues` stores. */
+/** Asks for the stored share partitions of queues that belong to one partition of `__queues`. */
 export interface FindSharesRequest {
-  readonly shares: readonly string[];
+  readonly queueIds: readonly string[];
 }
 
 export const FindSharesRequest = {
   write(message: FindSharesRequest, writer: Writer): Writer {
-    for (const item of message.shares) writer.uint32(10).string(item);
+    for (const item of message.queueIds) writer.uint32(10).string(item);
     return writer;
   },
   encode(message: FindSharesRequest): readonly Uint8Array[] {
     return [FindSharesRequest.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): FindSharesRequest {
-    const shares_: string[] = [];
+    const queueIds_: string[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
-        case 10: checkListLimit(shares_.length, 'shares', 1000); shares_.push(countValue(reader.string())); break;
+        case 10: checkListLimit(queueIds_.length, 'queue_ids', 1000); queueIds_.push(countValue(reader.string())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { shares: shares_ };
+    return { queueIds: queueIds_ };
   },
   decode(bytes: Uint8Array): FindSharesRequest {
     return decodeMessage('FindSharesRequest', bytes, (reader) => FindSharesRequest.read(reader, reader.len));
