@@ -15,7 +15,7 @@ const MiB = 2 ** 20;
 const patience = { timeout: 300_000, interval: 500 };
 /** Makes a node print its live heap when it gets a signal. */
 const probe =
-  "process.on('SIGURG', () => { gc(); gc(); console.log('live-heap', process.memoryUsage().heapUsed); })";
+  "process.on('SIGURG', () => { gc(); gc(); console.error('live-heap', process.memoryUsage().heapUsed); })";
 
 async function startNode() {
   const NODE_OPTIONS = `--max-old-space-size=1024 --expose-gc --import=data:text/javascript,${encodeURIComponent(probe)}`;
