@@ -7,18 +7,18 @@ import type { MetricsRegistry } from './registry.ts';
 type Sample = readonly [labels: Record<string, string>, value: number];
 
 export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void {
-  const from = (select: (stats: ShareStats, leader: ShareLeader) => Sample[]) => (): Sample[] =>
-    node.shareLeaders().flatMap((leader) => {
-      const stats = leader.stats();
-      const shared = {
-        queue: leader.queue.name,
-        topic: leader.ref.topic,
-        partition: String(leader.ref.partition),
-      };
-      return stats === undefined
-        ? []
-        : select(stats, leader).map(([labels, value]): Sample => [{ ...shared, ...labels }, value]);
-    });
+  const from = (select: (stats: ShareStats, leader: ShareLeader) => Sample[]) =>
+    function* (): Iterable<Sample> {
+      for (const leader of node.shareLeaders()) {
+        const stats = leader.stats();
+        if (stats === undefined) continue;
+        const queue = leader.queue.name;
+        const { topic } = leader.ref;
+        const partition = String(leader.ref.partition);
+        for (const [labels, value] of select(stats, leader))
+          yield [{ queue, topic, partition, ...labels }, value];
+      }
+    };
   registry.gauge(
     'highwater_queue_records',
     "A queue's unfinished records, by state: ready, in_flight or delayed.",

@@ -15,8 +15,11 @@ export type SeriesFilter = (labels: Labels) => boolean;
 
 export type Sample<Value = number> = readonly [Labels, Value];
 
-/** Returns one value, or one per label set. An asynchronous reader must limit its own time. */
-export type GaugeSamples = () => number | readonly Sample[] | Promise<readonly Sample[]>;
+/**
+ * Returns one value, or one per label set. A generator is read over several ticks, so it suits metrics
+ * with very many series. An asynchronous reader must limit its own time.
+ */
+export type GaugeSamples = () => number | Iterable<Sample> | Promise<readonly Sample[]>;
 
 /** Per-bucket counts (not cumulative) and the sum of all observed values. */
 export interface HistogramData {
@@ -25,12 +28,17 @@ export interface HistogramData {
   readonly sum: number;
 }
 
+/** A hidden series is undefined. It takes time too, so it must count towards a step. */
+type Lines = Iterable<string | undefined>;
+
 interface Metric {
   readonly name: string;
   readonly kind: 'counter' | 'gauge' | 'histogram';
   readonly help: string;
-  lines(isVisible: SeriesFilter): string[] | Promise<string[]>;
+  lines(isVisible: SeriesFilter): Lines | Promise<Lines>;
 }
+
+const linesPerStep = 100;
 
 export class MetricsRegistry {
   readonly #metrics = new Map<string, Metric>();
@@ -48,10 +56,9 @@ export class MetricsRegistry {
 
   /** `counts` has one more entry than `bounds`, for the `+Inf` bucket. */
   histogram(name: string, help: string, read: () => readonly Sample<HistogramData>[]): void {
-    const lines = (isVisible: SeriesFilter): string[] =>
-      read()
-        .filter(([labels]) => isVisible(labels))
-        .flatMap((sample) => histogramLines(name, sample));
+    function* lines(isVisible: SeriesFilter): Lines {
+      for (const sample of read()) if (isVisible(sample[0])) yield* histogramLines(name, sample);
+    }
     this.#add({ name, kind: 'histogram', help, lines });
   }
 
@@ -81,8 +88,9 @@ export class MetricsRegistry {
 
   /** Renders all metrics in registration order. With a clock, they are read over several ticks. */
   async render(isVisible: SeriesFilter = () => true, clock?: Clock): Promise<string> {
-    const steps = this.#readAll(isVisible);
-    const blocks = clock === undefined ? runToEnd(steps) : await runSliced(clock, steps);
+    const run = async <Result>(steps: Steps<Result>): Promise<Result> =>
+      clock === undefined ? runToEnd(steps) : runSliced(clock, steps);
+    const blocks = await run(this.#readAll(isVisible, run));
     return `${(await Promise.all(blocks)).join('\n')}\n`;
   }
 
@@ -99,16 +107,26 @@ export class MetricsRegistry {
     }));
   }
 
-  *#readAll(isVisible: SeriesFilter): Steps<Promise<string>[]> {
+  *#readAll(
+    isVisible: SeriesFilter,
+    run: (steps: Steps<string>) => Promise<string>,
+  ): Steps<Promise<string>[]> {
     const blocks: Promise<string>[] = [];
-    for (const metric of this.#metrics.values()) {
-      const block = renderMetric(metric, isVisible);
-      // A failure must not count as unhandled before the last metric has been read.
-      block.catch(() => undefined);
-      blocks.push(block);
-      yield 10;
+    try {
+      for (const metric of this.#metrics.values()) {
+        const lines = metric.lines(isVisible);
+        const block =
+          lines instanceof Promise
+            ? lines.then((read) => run(renderMetric(metric, read)))
+            : Promise.resolve(yield* renderMetric(metric, lines));
+        // A failure must not count as unhandled before the last metric has been read.
+        block.catch(() => undefined);
+        blocks.push(block);
+        yield 10;
+      }
+    } finally {
+      for (const reset of this.#cacheResets) reset();
     }
-    for (const reset of this.#cacheResets) reset();
     return blocks;
   }
 
@@ -119,25 +137,28 @@ export class MetricsRegistry {
   }
 }
 
-async function renderMetric(metric: Metric, isVisible: SeriesFilter): Promise<string> {
-  const { name, help, kind } = metric;
-  return [
-    `# HELP ${name} ${help}`,
-    `# TYPE ${name} ${kind}`,
-    ...(await metric.lines(isVisible)),
-  ].join('\n');
+function* renderMetric({ name, help, kind }: Metric, lines: Lines): Steps<string> {
+  const all = [`# HELP ${name} ${help}`, `# TYPE ${name} ${kind}`];
+  let count = 0;
+  for (const line of lines) {
+    if (line !== undefined) all.push(line);
+    if (++count % linesPerStep === 0) yield linesPerStep;
+  }
+  return all.join('\n');
 }
 
-async function sampleLines(
+function sampleLines(
   name: string,
   samples: GaugeSamples,
   isVisible: SeriesFilter,
-): Promise<string[]> {
-  const read = await samples();
+): Lines | Promise<Lines> {
+  function* format(read: Iterable<Sample>): Lines {
+    for (const [labels, value] of read)
+      yield isVisible(labels) ? `${name}${formatLabels(labels)} ${value}` : undefined;
+  }
+  const read = samples();
   if (typeof read === 'number') return [`${name} ${read}`];
-  return read
-    .filter(([labels]) => isVisible(labels))
-    .map(([labels, value]) => `${name}${formatLabels(labels)} ${value}`);
+  return read instanceof Promise ? read.then(format) : format(read);
 }
 
 function histogramLines(

@@ -39,4 +39,15 @@ describe('MetricsRegistry', () => {
     expect(reads).toBe(1);
     expect(await rendering).toContain('c 3');
   });
+
+  it('formats a metric with very many series over several ticks', async () => {
+    const registry = new MetricsRegistry();
+    const samples = Array.from({ length: 30_000 }, (_, id) => [{ id }, 1] as const);
+    registry.gauge('a', 'One series per queue partition.', () => samples);
+    let formatted = 0;
+    const rendering = registry.render(() => ++formatted > 0, { ...nodeClock, now: () => 0 });
+    await Promise.resolve();
+    expect(formatted).toBeLessThan(samples.length);
+    expect((await rendering).match(/^a\{/gm)).toHaveLength(samples.length);
+  });
 });
