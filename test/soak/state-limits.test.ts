@@ -162,7 +162,7 @@ it('loads every coordinator with a 1 GiB heap when all pools are full', {
   await restart();
   expect(Object.fromEntries(await charges())).toMatchObject(Object.fromEntries(stored));
   console.log(
-    `longest tick while loading: ${await node.metric('highwater_tick_cpu_max_seconds')} s`,
+    'long ticks while loading:',
     node.log.filter((line) => line.includes('long-tick')),
   );
   await fill(shapes.watchedNames, numbered('w', 1_000));
