@@ -419,6 +419,11 @@ export class HighwaterError extends Error {
   readonly details: Readonly<Record<string, string>>;
   readonly outcome: ErrorOutcome;
 
+  static {
+    // Node prints the class name of an uncaught error, and bundlers rename classes.
+    Object.defineProperty(HighwaterError, 'name', { value: 'HighwaterError' });
+  }
+
   constructor(code: ErrorCode, message: string, options: HighwaterErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });
     this.code = code;

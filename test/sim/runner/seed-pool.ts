@@ -5,6 +5,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism, constants, setPriority } from 'node:os';
 import { bundleMutant, importMutant } from '../../mutants/mutants.ts';
+import { youngGenerationFlags } from '../../support/v8-flags.ts';
 import { nothingLeftOut } from '../cluster/reduction.ts';
 import {
   replayCommand,
@@ -35,12 +36,9 @@ export async function* runRange(
   range: SeedRange,
   workers = workersFor(range),
 ): AsyncGenerator<SeedResult, void, undefined> {
-  if (workers > 1) {
-    yield* runInProcesses(run, range, workers);
-    return;
-  }
-  for (let seed = range.from; seed <= range.to && range.shouldContinue(); seed++)
-    yield await runInThisProcess(run, seed);
+  // Even a single worker is faster than this process, because it runs a bundle.
+  if (range.from === range.to) yield await runInThisProcess(run, range.from);
+  else yield* runInProcesses(run, range, workers);
 }
 
 /** Runs one seed without a worker, on a patched copy of the code if the run has a mutant. */
@@ -121,7 +119,7 @@ async function* runInProcesses(
  */
 function startWorker(module: string): ChildProcess {
   // Advanced serialization preserves maps and errors.
-  const worker = fork(module, { serialization: 'advanced', execArgv: [] });
+  const worker = fork(module, { serialization: 'advanced', execArgv: youngGenerationFlags });
   if (worker.pid !== undefined) setPriority(worker.pid, constants.priority.PRIORITY_LOW);
   return worker;
 }
