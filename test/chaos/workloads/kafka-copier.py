@@ -86,6 +86,8 @@ def copy_batch():
 try:
     parent = os.getppid()
     bounded(producer.init_transactions)
+    # Without cached metadata, a KIP-848 member can release a partition and then read it: see kafka-groups.md.
+    consumer.list_topics(source, TIMEOUT_S)
     consumer.subscribe([source], on_revoke=on_revoke)
     while os.getppid() == parent:
         fill_batch()

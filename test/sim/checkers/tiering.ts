@@ -8,6 +8,7 @@ import {
 } from '../../../broker/tiering/bucket-format.ts';
 import { extentsFrom } from '../../../broker/tiering/core/manifest.ts';
 import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
+import { topicNamed } from '../../../proto/metadata/image.ts';
 import { partitionNumber, type TopicIdPartition, topicId } from '../../../proto/model/ids.ts';
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
@@ -28,6 +29,8 @@ export class TieringChecker implements Checker {
   readonly #committed: CommittedRecordsChecker;
   /** The latest manifest of each `topicId/partition`. */
   readonly #listings = new Map<string, Listing>();
+  /** Remembered, because a write can reach the bucket when no node is running to name its topic. */
+  #jobsTopicId: string | undefined;
 
   constructor(cluster: SimCluster, committed: CommittedRecordsChecker) {
     this.#cluster = cluster;
@@ -80,6 +83,7 @@ export class TieringChecker implements Checker {
     const parsed = parseBucketKey(key);
     if (parsed === undefined) return;
     world.note(`bucket ${bytes === undefined ? 'remove' : 'put'} ${key}`);
+    this.#jobsTopicId ??= topicNamed(image, queueTopics.jobs)?.topicId;
     const isManifest = key.startsWith('manifests/');
     const listing = this.#listings.get(parsed.partitionKey);
     // A former leader may still write the manifest of a deleted topic, but nothing reads it.
@@ -101,8 +105,7 @@ export class TieringChecker implements Checker {
         world.fail('S38', `the ${field} of ${partitionKey} went back to ${manifest[field]}`);
     if (manifest.startOffset > 0) {
       // The queue's own checker decides which jobs may expire.
-      const isJobs = this.#cluster.image.topics.get(key.topicId)?.name === queueTopics.jobs;
-      if (!swarm.deletesRecords && !isJobs)
+      if (!swarm.deletesRecords && key.topicId !== this.#jobsTopicId)
         world.fail('S37', `${partitionKey} has lost the records below ${manifest.startOffset}`);
       world.reach('remote start raised');
     }
