@@ -8,8 +8,9 @@
 
 import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isOverStateQuota } from '../../proto/model/client-state.ts';
+import type { Steps } from '../../proto/model/steps.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import { type ShareId, shareKey } from './core/share-store.ts';
 import type { ShareLeaderOptions } from './share-leader.ts';
 import { listShares } from './share-session.ts';
@@ -24,6 +25,8 @@ interface ShareOpenerOptions
 const concurrency = { queues: 16, partitions: 8 };
 /** How soon a queue that was refused a partition notices that its owner has room again. */
 const refusalRetryMs = 10_000;
+/** The cost of listing a queue's state and being refused. With a local coordinator, neither yields. */
+const attemptMicros = 2_000;
 
 export class ShareOpener {
   readonly #options: ShareOpenerOptions;
@@ -51,16 +54,14 @@ export class ShareOpener {
     if (this.#isRunning || clock.now() < this.#dueMs) return;
     this.#dueMs = Number.POSITIVE_INFINITY;
     this.#isRunning = true;
-    const slice = new TimeSlice(clock, { maxItems: 5_000 });
-    await forEachConcurrent(metadata.image.queues.values(), concurrency.queues, async (queue) => {
-      while (slice.isExhausted) await slice.yield();
-      await this.#openQueue(queue, slice).catch((error: unknown) => this.retryAfter(error));
-    });
+    await forEachConcurrent(metadata.image.queues.values(), concurrency.queues, (queue) =>
+      this.#openQueue(queue).catch((error: unknown) => this.retryAfter(error)),
+    );
     this.#isRunning = false;
   }
 
-  async #openQueue(queue: QueueImage, slice: TimeSlice): Promise<void> {
-    const unopened = this.#findUnopened(queue, slice);
+  async #openQueue(queue: QueueImage): Promise<void> {
+    const unopened = await runSliced(this.#options.clock, this.#findUnopened(queue));
     if (unopened.length === 0) return;
     const stored = await this.#listStored(queue);
     let isRefused = false;
@@ -81,15 +82,16 @@ export class ShareOpener {
     );
   }
 
-  #findUnopened({ queueId, settings }: QueueImage, slice: TimeSlice): ShareId[] {
+  *#findUnopened({ queueId, settings }: QueueImage): Steps<ShareId[]> {
     const { metadata, logs, isOpen } = this.#options;
     const all = settings.topics
       .flatMap((name) => topicNamed(metadata.image, name) ?? [])
       .flatMap(({ topicId, partitions }) =>
         Array.from(partitions.keys(), (partition) => ({ queueId, topicId, partition })),
       );
-    slice.spend(1 + all.length);
-    return all.filter((id) => logs.isLeader(id) && !isOpen(id));
+    const unopened = all.filter((id) => logs.isLeader(id) && !isOpen(id));
+    yield 1 + all.length + (unopened.length > 0 ? attemptMicros : 0);
+    return unopened;
   }
 
   async #listStored({ queueId }: QueueImage): Promise<ReadonlySet<string>> {

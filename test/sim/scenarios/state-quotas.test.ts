@@ -53,6 +53,24 @@ describe('a state quota', () => {
     expect(await nextPoll()).toEqual(before);
   });
 
+  it('lets a broker retry the refused partitions of only a few queues in each tick', {
+    tags: 'slow',
+  }, async () => {
+    const { world, run, operator, tenant, setQuota } = await startWithQuota(50);
+    for (let queue = 0; queue < 30; queue++)
+      await run(tenant.admin.createQueue({ name: `q${queue}`, topics: ['jobs'] }));
+    await setQuota(1);
+    await run(operator.admin.addPartitions('jobs', 2));
+    await world.time.advance(3_000);
+    const toCoordinator = vi.spyOn(BrokerCalls.prototype, 'toCoordinator');
+    onTestFinished(() => toCoordinator.mockRestore());
+    const listings = () =>
+      toCoordinator.mock.calls.filter(([, , method]) => method === brokerMethods.listShares).length;
+    expect(await world.time.runUntil(() => listings() > 0, 12_000)).toBe(true);
+    expect(listings()).toBeLessThan(10);
+    expect(await world.time.runUntil(() => listings() >= 20, 1_000)).toBe(true);
+  });
+
   it(
     "limits a group's assignment when a topic grows, until there is room",
     { tags: 'slow' },
