@@ -101,7 +101,7 @@ export function transactionCharge(
   id: string,
   { owner, instanceId, participants }: TransactionState,
 ): StateCharge {
-  let bytes = 640 + textBytes(id) + textBytes(instanceId) + textBytes(owner);
+  let bytes = 896 + textBytes(id) + textBytes(instanceId) + textBytes(owner);
   for (const { key } of participants) bytes += 80 + textBytes(key);
   return { owner, bytes };
 }
