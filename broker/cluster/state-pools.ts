@@ -18,7 +18,7 @@ interface StatePoolsOptions extends Pick<StatePoolOptions, 'image' | 'heapBytes'
 }
 
 /** The heap of an open stream or a waiting request, and of each partition that it reads. */
-export const sessionBytes = { call: 8_192, partition: 640 };
+export const sessionBytes = { call: 11_264, partition: 896 };
 
 export class StatePools {
   /** The records that the leaders of queue partitions keep track of. */

@@ -4,6 +4,7 @@ import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { connect } from '../../client/index.ts';
 import { stateShares } from '../../proto/model/client-state.ts';
 import { invariant } from '../../proto/model/invariant.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { writers } from '../sim/scenarios/state-quotas.ts';
@@ -126,7 +127,9 @@ it('charges every shape of state about as much as its heap, or more', {
       `${name}: ${(heap / charged).toFixed(2)} bytes of heap per charged byte, ${Math.round(heap / count)} per entry`,
     );
     // The allowance is for compiled code and caches.
-    expect.soft(heap, name).toBeLessThan(charged + 2 * MiB);
+    // Thousands of metadata changes also fill its history and the event journal, which have fixed limits.
+    const history = limits.maxMetadataHistoryBytes + limits.maxEventJournalBytes;
+    expect.soft(heap, name).toBeLessThan(charged + (name === 'settings' ? history : 2 * MiB));
     before = after;
   }
 });

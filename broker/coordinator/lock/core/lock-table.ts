@@ -101,7 +101,7 @@ export function claimCharge({
 }: ClaimRef & ClaimTerms): StateCharge {
   return {
     owner: principal,
-    bytes: 640 + totalTextBytes([name, name, claimId, value, principal, clientId]),
+    bytes: 896 + totalTextBytes([name, name, claimId, value, principal, clientId]),
   };
 }
 
