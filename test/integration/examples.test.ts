@@ -71,7 +71,16 @@ it.each([
   ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched book, lamp; next offset 2']],
 ])('example %s prints the expected output', async (program, lines) => {
   const { code, out, err } = await run(['--import', 'tsx', program]);
-  expect(err).toBe('');
+  // Each handler that crashes on purpose is reported with its offset.
+  const crashes = lines.filter(
+    (line) => typeof line === 'string' && line.includes('crashed after'),
+  );
+  const warnings = err
+    .split('\n')
+    .filter((line) => line !== '' && !line.includes('--trace-warnings'));
+  expect(warnings).toEqual(
+    crashes.map(() => expect.stringContaining('HIGHWATER_HANDLER_FAILED') as string),
+  );
   expect(out.trimEnd().split('\n')).toEqual(lines);
   expect(code).toBe(0);
 });

@@ -12,7 +12,7 @@ const times = <Item>(length: number, item: Item): Item[] => Array.from({ length 
 describe('fetch memory limits', () => {
   it.each([
     ['many partitions', times(15_000, atEnd)],
-    ['long names', [{ ...atEnd, topic: 'x'.repeat(12e6) }]],
+    ['long names', times(5_000, { ...atEnd, topic: 'x'.repeat(limits.maxRequestNameLength) })],
   ])('rejects large fetches only while others with %s are waiting', async (_, partitions) => {
     const { channel, settle } = await serveFetch([await coldLeader()]);
     const poll = (requested = partitions): Promise<string> => {

@@ -172,7 +172,9 @@ export async function expectAssignmentLimited(): Promise<void> {
     const [group] = node.running?.broker?.groups() ?? [];
     return [...(group?.members.values() ?? [])][0]?.held.size ?? 0;
   };
-  void tenant.consumer({ group: 'g', topics: ['jobs'] }).run(() => undefined);
+  // A consumer that is assigned too much fails to commit, which must not hide the assertion below.
+  const consumer = tenant.consumer({ group: 'g', topics: ['jobs'] });
+  consumer.run(() => undefined).catch(() => undefined);
   strictEqual(await assignedCount(), 1);
   await run(operator.admin.addPartitions('jobs', 40));
   strictEqual(await assignedCount(), 1, 'S66 the group was assigned partitions beyond its quota');

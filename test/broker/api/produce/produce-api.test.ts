@@ -209,7 +209,7 @@ describe('produce buffer retention', () => {
       const partitions = batches.map((bytes) => writeOf(bytes));
       expect((await send(3, partitions, batches)).allocations).toBe(3);
       await send(1, ...paddedWithNames);
-      await send(1, [writeOf(large)], [large]);
+      await send(2, [writeOf(large)], [large]);
       expect((await send(3, partitions, batches)).allocations).toBe(3);
     },
   );
