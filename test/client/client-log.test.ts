@@ -37,7 +37,7 @@ describe('client logging', () => {
     ]);
   });
 
-  it('warns once about a send below the minimum ISR', async () => {
+  it('warns once about a send below the minimum ISR', { tags: 'slow' }, async () => {
     const { time, cluster, hw, warnings } = await setUp();
     cluster.node(3)?.kill();
     await time.advance(3_000);

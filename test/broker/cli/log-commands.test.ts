@@ -82,7 +82,7 @@ describe('highwater log', () => {
     expect(corrupted.code).toBe(4);
   });
 
-  it('verify and node start-up both tolerate a corrupt index store', async () => {
+  it('verify and node start-up both tolerate a corrupt index store', { tags: 'slow' }, async () => {
     const { data } = await stoppedWithRecords();
     const corrupt = async () => {
       await mkdir(join(data, 'index'), { recursive: true });

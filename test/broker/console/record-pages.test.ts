@@ -44,7 +44,9 @@ describe('console record pages', () => {
     ]);
   });
 
-  it('limits the response size when records consist mostly of headers', async () => {
+  it('limits the response size when records consist mostly of headers', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 1 });
@@ -147,7 +149,7 @@ function mostlyHeaders(): Buffer {
 }
 
 describe('console record page memory', () => {
-  it('does not decode headers beyond those that it shows', async () => {
+  it('does not decode headers beyond those that it shows', { tags: 'slow' }, async () => {
     const cluster = new FakeCluster();
     cluster.createTopic('orders').partitions[0]?.append(mostlyHeaders());
     const client = await cluster.connect();

@@ -223,7 +223,9 @@ async function clusterOfOne(id: number) {
 }
 
 describe('a node whose directory belongs to another cluster', () => {
-  it('reports not ready, and leaves the configured voters unaffected', async () => {
+  it('reports not ready, and leaves the configured voters unaffected', {
+    tags: 'slow',
+  }, async () => {
     const [one, two, three] = await Promise.all([
       clusterOfOne(1),
       clusterOfOne(2),

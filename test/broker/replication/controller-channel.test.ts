@@ -260,7 +260,9 @@ describe('ControllerChannel batching', () => {
     } as unknown as PartitionDriver;
   }
 
-  it('delivers the ISR shrinks of 1,000 partitions with a limited number in flight', async () => {
+  it('delivers the ISR shrinks of 1,000 partitions with a limited number in flight', {
+    tags: 'slow',
+  }, async () => {
     const world = createMemoryWorld();
     const [local, controller] = [await world.node(1), await world.node(2)];
     const link = { clock: world.time.clock, logger: silentLogger };

@@ -278,7 +278,7 @@ describe('ReplicaManager', () => {
 });
 
 describe('ReplicaManager with many replicas', () => {
-  it('yields to the event loop while opening replicas', async () => {
+  it('yields to the event loop while opening replicas', { tags: 'slow' }, async () => {
     const { world, manager } = await createManager();
     const partitions = Array.from({ length: 1_000 }, (_, at) =>
       state([1, 2, 3], { partition: partitionNumber(at) }),

@@ -179,7 +179,9 @@ describe('reloading the tokens file', () => {
     await hw.close();
   });
 
-  it('fails admin calls with UNAUTHENTICATED while the metadata stream keeps being rejected', async () => {
+  it('fails admin calls with UNAUTHENTICATED while the metadata stream keeps being rejected', {
+    tags: 'slow',
+  }, async () => {
     const hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
     reloadTokens(adminEntry);
     // Most calls happen while the metadata stream is backing off and has no broker.

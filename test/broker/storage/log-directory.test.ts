@@ -308,7 +308,7 @@ describe('LogDirectory with many logs', () => {
     expect(storedEnds(world)).toEqual(new Set([1]));
   });
 
-  it('replays the journal with one write per log', async () => {
+  it('replays the journal with one write per log', { tags: 'slow' }, async () => {
     const world = await activeLogs(20);
     world.powerLoss(new SeededRandom(1), 'drop');
     const writes = world.disk.faults.add(allOf(onOperation('write'), onPath(/\.log$/)), slowBy(0));

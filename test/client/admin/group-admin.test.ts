@@ -57,7 +57,9 @@ describe('GroupAdmin.list', () => {
 });
 
 describe('GroupAdmin.describe', () => {
-  it('reports lag for partitions that have no replica on the coordinator', async () => {
+  it('reports lag for partitions that have no replica on the coordinator', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 3 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', assignment: [[1], [2], [3]] });
@@ -71,7 +73,9 @@ describe('GroupAdmin.describe', () => {
     expect(await lags()).toEqual([2n, 2n, 2n]);
   });
 
-  it('reports lag for a partition without a committed offset in an empty group', async () => {
+  it('reports lag for a partition without a committed offset in an empty group', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 2 });

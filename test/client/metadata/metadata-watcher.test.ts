@@ -42,7 +42,7 @@ describe('MetadataWatcher', () => {
     expect(error.message).toContain('nowhere:1, nowhere:2');
   });
 
-  it('receives a topic with more than 20,000 partitions', async () => {
+  it('receives a topic with more than 20,000 partitions', { tags: 'slow' }, async () => {
     cluster = new FakeCluster();
     const { topicId } = cluster.createTopic('orders', 20_001);
     const hw = await cluster.connect();

@@ -31,7 +31,9 @@ describe('ProducerIdManager', () => {
     expect(codes).toEqual([]);
   });
 
-  it('keeps only one request in flight during a long controller outage', async () => {
+  it('keeps only one request in flight during a long controller outage', {
+    tags: 'slow',
+  }, async () => {
     cluster = new FakeCluster();
     cluster.createTopic('orders');
     const hw = await cluster.connect();

@@ -113,7 +113,9 @@ describe('a large sendBatch', () => {
 
   const inOrder = Array.from({ length: count }, (_, at) => String(at));
 
-  it('stays ahead of later sends although it is buffered over several event-loop ticks', async () => {
+  it('stays ahead of later sends although it is buffered over several event-loop ticks', {
+    tags: 'slow',
+  }, async () => {
     const { producer, records, stored } = await setUp();
     const sent = producer.sendBatch(records);
     const later = producer.send({ topic: 'orders', value: 'later' });

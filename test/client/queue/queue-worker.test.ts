@@ -34,7 +34,9 @@ describe('QueueWorker.run', () => {
     expect(errors.sort()).toEqual(['Error: busy', 'NonRetriableError: no address']);
   });
 
-  it('renews the locks of slow jobs, and returns those beyond its concurrency', async () => {
+  it('renews the locks of slow jobs, and returns those beyond its concurrency', {
+    tags: 'slow',
+  }, async () => {
     const q = await startQueue({ attempts: 1 }, 3);
     await q.send('a', 'b', 'c');
     const seen: string[] = [];
@@ -71,7 +73,9 @@ describe('QueueWorker.run', () => {
     expect((await q.read('dead')).map((letter) => letter.text())).toEqual(['poison']);
   });
 
-  it('decodes typed jobs, holds back delayed ones and rejects invalid ones', async () => {
+  it('decodes typed jobs, holds back delayed ones and rejects invalid ones', {
+    tags: 'slow',
+  }, async () => {
     const q = await startQueue();
     const topic = defineTopic({ name: 'jobs', value: z.object({ to: z.string() }) });
     await q.run(

@@ -44,7 +44,7 @@ describe('a worker', () => {
     expect(seen.sort()).toEqual(['jobs/1', 'results/0']);
   });
 
-  it('warns during an outage, and continues after it', async () => {
+  it('warns during an outage, and continues after it', { tags: 'slow' }, async () => {
     const q = await startQueue();
     const { client, warnings } = await connectWorker(q, 'w');
     const seen: string[] = [];

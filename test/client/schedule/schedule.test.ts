@@ -52,7 +52,9 @@ describe('a schedule', () => {
     expect([record?.json(), String(record?.header('a')), warnings]).toEqual([{ n: 1 }, 'b', []]);
   });
 
-  it('warns while its ticks are refused, and of those that it then skips', async () => {
+  it('warns while its ticks are refused, and of those that it then skips', {
+    tags: 'slow',
+  }, async () => {
     const { time, hw, run, read, warnings } = await start();
     await run(hw.admin.alterTopic('ticks', { 'max.message.bytes': 70 }));
     await run(hw.schedule('beat', { ...everySecond, catchUpMs: 0 }));

@@ -131,7 +131,9 @@ describe('decoding untrusted input', () => {
     expect(captureError(() => CreateTopicRequest.decode(many))).toMatchObject(invalidRequest);
   });
 
-  it('rejects nested lists over the total message limit without exhausting memory', () => {
+  it('rejects nested lists over the total message limit without exhausting memory', {
+    tags: 'slow',
+  }, () => {
     const record = field(tag.records, Buffer.alloc(0));
     const list = Buffer.concat(Array.from({ length: 19_000 }, () => record));
     const partition = field(tag.partitions, list);

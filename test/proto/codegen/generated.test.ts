@@ -48,7 +48,7 @@ describe('generated code', () => {
     }
   });
 
-  it('reads what protobufjs writes and writes what protobufjs reads', () => {
+  it('reads what protobufjs writes and writes what protobufjs reads', { tags: 'slow' }, () => {
     const type = oracle('highwater.v1.ProduceRequest');
     const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
     const record = fc.record({

@@ -89,7 +89,7 @@ describe('openBatch', () => {
 });
 
 describe('encoding and decoding a batch', () => {
-  it('round-trips arbitrary records', () => {
+  it('round-trips arbitrary records', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.array(record, { minLength: 1, maxLength: 20 }), (records) => {
         expect(decode(encode(records))).toEqual(records);
@@ -97,7 +97,7 @@ describe('encoding and decoding a batch', () => {
     );
   });
 
-  it('detects flipped bits and truncation', () => {
+  it('detects flipped bits and truncation', { tags: 'slow' }, () => {
     const batch = encode(sampleRecords().slice(0, 8));
     const offsetOrEpoch = (bit: number): boolean => {
       const at = bit >> 3;

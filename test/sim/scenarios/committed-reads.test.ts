@@ -128,7 +128,9 @@ describe('committed reads', () => {
     });
   });
 
-  it('wait for an open transaction if they are linearizable or the session has written past it', async () => {
+  it('wait for an open transaction if they are linearizable or the session has written past it', {
+    tags: 'slow',
+  }, async () => {
     const { world, client, run, send, begin, collect } = await start();
     const end = await begin('first');
     await send('second');
@@ -169,7 +171,9 @@ describe('rebuilding a replica with transactions', () => {
     expect(await run(collect({ readFrom: 4 }))).toEqual(['open']);
   });
 
-  it('copies the log again if the leader has compacted away the marker of an open transaction', async () => {
+  it('copies the log again if the leader has compacted away the marker of an open transaction', {
+    tags: 'slow',
+  }, async () => {
     const { world, cluster, client, run, send, begin, collect } = await start(
       {
         'cleanup.policy': 'compact',

@@ -116,7 +116,7 @@ describe('a group offset that was reset without a leader epoch', () => {
 });
 
 describe('a member paused for longer than the connection keepalive', () => {
-  it('keeps its partitions until its session times out', async () => {
+  it('keeps its partitions until its session times out', { tags: 'slow' }, async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
       2_000,

@@ -46,7 +46,9 @@ describe('a leader resignation sent to a deposed controller', () => {
 });
 
 describe('a controller that dies during a partition election', () => {
-  it('is replaced by one that finishes the same election without losing records', async () => {
+  it('is replaced by one that finishes the same election without losing records', {
+    tags: 'slow',
+  }, async () => {
     const controllers = ['controller', 'controller', 'controller'] as const;
     const { world, cluster, client } = await startCluster(
       [...controllers, 'broker', 'broker', 'broker'],

@@ -164,7 +164,7 @@ describe('fencing a running broker over several metadata commits', () => {
     expect(broker.starts).toBe(2);
   });
 
-  it('fences a broker with a hung flush before it exits', async () => {
+  it('fences a broker with a hung flush before it exits', { tags: 'slow' }, async () => {
     const { time, client, broker } = await setUp();
     const { running } = broker;
     broker.disk.faults.add(onOperation('sync'), hang);
@@ -178,7 +178,9 @@ describe('fencing a running broker over several metadata commits', () => {
 });
 
 describe('a broker whose flush hangs', () => {
-  it('is fenced, and serves again without a restart when the disk recovers', async () => {
+  it('is fenced, and serves again without a restart when the disk recovers', {
+    tags: 'slow',
+  }, async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
       2_000,

@@ -126,7 +126,7 @@ describe('locks', () => {
     expect(await run(client.locks.list())).toMatchObject([{ name, waiterCount: 0 }]);
   });
 
-  it('refuse invalid terms, and waiters above the limit', async () => {
+  it('refuse invalid terms, and waiters above the limit', { tags: 'slow' }, async () => {
     const { client, run } = await setUp();
     for (const options of [
       ...[0, -1, Number.NaN, 999, 2 ** 32 + 5_000].map((ttlMs) => ({ ttlMs })),
@@ -140,7 +140,7 @@ describe('locks', () => {
     expect((await run(client.locks.describe(name))).waiters).toHaveLength(limits.maxLockWaiters);
   });
 
-  it('satisfy their invariants in a randomized run', async () => {
+  it('satisfy their invariants in a randomized run', { tags: 'slow' }, async () => {
     await expect(simulateLockContention(1)).resolves.toBeUndefined();
   });
 });

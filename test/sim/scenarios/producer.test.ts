@@ -276,7 +276,9 @@ describe('producing while one partition is below min ISR', () => {
       });
   });
 
-  it('waits for the semi-sync timeout only on the first attempt, and succeeds after recovery', async () => {
+  it('waits for the semi-sync timeout only on the first attempt, and succeeds after recovery', {
+    tags: 'slow',
+  }, async () => {
     const { time, cluster, client } = await withPartition0Alone();
     const codes: string[] = [];
     const producer = client.producer({

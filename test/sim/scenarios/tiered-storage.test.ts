@@ -223,7 +223,7 @@ describe('uploads', () => {
     expect((await run(admin.health())).status).toBe('healthy');
   });
 
-  it("free a follower's disk that filled up during an outage", async () => {
+  it("free a follower's disk that filled up during an outage", { tags: 'slow' }, async () => {
     const { cluster, until, replica, send, untilRemote, read } = await start();
     cluster.bucket.behavior = () => forbidden;
     // Enough for an object of several blocks.

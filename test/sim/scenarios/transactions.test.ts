@@ -72,7 +72,7 @@ describe('producer.transaction', () => {
     expect(error).toMatchObject({ code: 'INVALID_REQUEST' });
   });
 
-  it("makes its session's readers wait for it only once it commits", async () => {
+  it("makes its session's readers wait for it only once it commits", { tags: 'slow' }, async () => {
     const scenario = await startTransactionCluster();
     const { client, run } = scenario;
     const read = async () => {
@@ -144,7 +144,9 @@ describe('producer.transaction', () => {
     ]);
   });
 
-  it('reports an unanswered commit as unknown, and survives the loss of its coordinator', async () => {
+  it('reports an unanswered commit as unknown, and survives the loss of its coordinator', {
+    tags: 'slow',
+  }, async () => {
     const scenario = await startTransactionCluster();
     const { client, cluster, run, time, output, leaderOf } = scenario;
     const producer = client.producer({ transactionalId: 'p', deliveryTimeoutMs: 5_000 });
@@ -176,7 +178,9 @@ describe('producer.transaction', () => {
     expect(await output()).toEqual(['a', 'c']);
   });
 
-  it('can commit or time out while every disk is full, but not begin', async () => {
+  it('can commit or time out while every disk is full, but not begin', {
+    tags: 'slow',
+  }, async () => {
     const reserveBytes = 8 * 2 ** 20;
     const scenario = await startTransactionCluster({ bounds: { reserveBytes } });
     const { client, cluster, run, time, output } = scenario;
@@ -262,7 +266,9 @@ describe('offsets in a transaction', () => {
     expect(await output()).toEqual([]);
   });
 
-  it('let transform copy each record once through a handler error, a rebalance and a failover', async () => {
+  it('let transform copy each record once through a handler error, a rebalance and a failover', {
+    tags: 'slow',
+  }, async () => {
     const { client, run, time, output, leaderOf } = await startTransactionCluster();
     const values = Array.from({ length: 60 }, (_, index) => String(index)).sort();
     await run(

@@ -41,7 +41,9 @@ describe('unclean.recovery=longest', () => {
     expect(ends).toEqual([records, records]);
   });
 
-  it('prefers a replica with records to one that lost its files while running', async () => {
+  it('prefers a replica with records to one that lost its files while running', {
+    tags: 'slow',
+  }, async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
       3_000,
@@ -154,7 +156,7 @@ describe('a read with an end offset from the log end or beyond after an unclean 
 describe('a corrupt replica that is the last one left', () => {
   const records = 5;
 
-  it('is not elected automatically, but can be elected uncleanly', async () => {
+  it('is not elected automatically, but can be elected uncleanly', { tags: 'slow' }, async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker'],
       3_000,

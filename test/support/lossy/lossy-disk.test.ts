@@ -58,7 +58,9 @@ describe('killing a process that uses the lossy disk', () => {
 const moduleOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href);
 
 describe('LossyFileSystem', () => {
-  it('loses exactly the unsynced bytes when a real process gets SIGKILL', async () => {
+  it('loses exactly the unsynced bytes when a real process gets SIGKILL', {
+    tags: 'slow',
+  }, async () => {
     const { root, dispose } = await scratch();
     const script = `
     const { LossyFileSystem } = await import(${moduleOf('./lossy-file-system.ts')});

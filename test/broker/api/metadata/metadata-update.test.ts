@@ -70,7 +70,7 @@ describe('splitUpdate', () => {
     expect([...splitUpdate(small)]).toEqual([small]);
   });
 
-  it('produces chunks within the client message limit and omits nothing', () => {
+  it('produces chunks within the client message limit and omits nothing', { tags: 'slow' }, () => {
     const name = 'n'.repeat(limits.maxTopicNameBytes);
     const ids = Array.from({ length: 25_000 }, (_, at) => topicId(uuid(at)));
     const topics = ids.flatMap((id) =>

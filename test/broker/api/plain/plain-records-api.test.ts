@@ -128,7 +128,9 @@ describe('forwarding plain records', () => {
     ]);
   });
 
-  it('reports maybe-written if the leader stops responding, and not-written above the byte limit', async () => {
+  it('reports maybe-written if the leader stops responding, and not-written above the byte limit', {
+    tags: 'slow',
+  }, async () => {
     const { cluster, run, via } = await setUp();
     const channel = via(1);
     await run(write(channel, [0], ['a']));
@@ -186,7 +188,9 @@ describe('forwarding plain records', () => {
 });
 
 describe('fetching plain records', () => {
-  it('applies offsets and the byte and record limits within a compressed batch', async () => {
+  it('applies offsets and the byte and record limits within a compressed batch', {
+    tags: 'slow',
+  }, async () => {
     const { run, via, writeCompressed } = await setUp();
     await writeCompressed(
       2,
@@ -201,7 +205,9 @@ describe('fetching plain records', () => {
     expect(await run(read(via(1), [0]))).toMatchObject([{ nextOffset: 10_000, caughtUp: false }]);
   });
 
-  it('returns the records before one that is too large and says how to skip it', async () => {
+  it('returns the records before one that is too large and says how to skip it', {
+    tags: 'slow',
+  }, async () => {
     const { run, via, writeCompressed } = await setUp();
     for (const value of [
       'before',

@@ -80,7 +80,7 @@ describe('group coordinator under a write backlog', () => {
     return (await reading)?.map(({ target }) => target.size);
   }
 
-  it('combines a burst of joins, or of leaves, into one rebalance', async () => {
+  it('combines a burst of joins, or of leaves, into one rebalance', { tags: 'slow' }, async () => {
     const fixture = await afterJoinBurst();
     expect(await targets(fixture)).toEqual(names.map(() => 400));
     expect(totalLength(fixture.log.batches.splice(0))).toBeLessThan(3 * groupBytes);
@@ -98,7 +98,9 @@ describe('group coordinator under a write backlog', () => {
     expect(connection.assignments.map(([, held]) => held)).toEqual([0]);
   });
 
-  it('enforces the partition limit even when the rebalance is deferred', async () => {
+  it('enforces the partition limit even when the rebalance is deferred', {
+    tags: 'slow',
+  }, async () => {
     const large = imageWithTopics({ a: 3_200, b: 37_000 });
     const { shard } = await loadShard([], () => large);
     shard.join('g', joinRequest('m0', ['a']), new FakeConnection());

@@ -349,7 +349,9 @@ describe('limit on partitions per consumer group', () => {
 });
 
 describe('group coordinator limits', () => {
-  it('counts group changes towards the backlog limit before they are appended', async () => {
+  it('counts group changes towards the backlog limit before they are appended', {
+    tags: 'slow',
+  }, async () => {
     const { time, log, shard } = await loadShard();
     const names = Array.from({ length: 1_000 }, (_, at) => `${at}-${'x'.repeat(240)}`);
     const connection = new FakeConnection();
@@ -364,7 +366,9 @@ describe('group coordinator limits', () => {
     expect(await shard.read('g', (state) => state?.members.size)).toBe(1);
   });
 
-  it('measures names in bytes, so that a rebalance with multi-byte names fits in one batch', async () => {
+  it('measures names in bytes, so that a rebalance with multi-byte names fits in one batch', {
+    tags: 'slow',
+  }, async () => {
     let image = imageWithTopics({});
     const { time, shard, failures } = await loadShard([], () => image);
     const names = Array.from({ length: 999 }, (_, at) => `${at}-${'€'.repeat(245)}`);

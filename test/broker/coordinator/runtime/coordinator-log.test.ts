@@ -127,7 +127,9 @@ describe('a group coordinator backed by a real partition log', () => {
     expect([failures, connection.ended]).toEqual([[], undefined]);
   });
 
-  it('rejects commits beyond the unflushed-bytes limit, without disconnecting members', async () => {
+  it('rejects commits beyond the unflushed-bytes limit, without disconnecting members', {
+    tags: 'slow',
+  }, async () => {
     const { world, failures, coordinate } = await replica();
     const shard = await coordinate(1, [1]);
     const connection = new FakeConnection();
@@ -153,7 +155,7 @@ describe('a group coordinator backed by a real partition log', () => {
     expect(retainedBytes(batches)).toBeLessThanOrEqual(2 * totalLength(batches));
   });
 
-  it('yields to the event loop within a batch of many records', async () => {
+  it('yields to the event loop within a batch of many records', { tags: 'slow' }, async () => {
     const { world, driver, coordinate } = await replica();
     const shard = await coordinate(1, [1]);
     const commit = commitRequest('', -1, 7);

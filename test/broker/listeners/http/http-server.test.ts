@@ -77,7 +77,7 @@ describe('createHttpServer', () => {
   });
 
   // One lookup per slash took 200 ms for such a path, which would make this test time out.
-  it('routes a path with thousands of slashes quickly', async () => {
+  it('routes a path with thousands of slashes quickly', { tags: 'slow' }, async () => {
     const port = await start({ maxConnectionsPerAddress: 3, idleTimeoutMs: 10_000 });
     server.route('/files/', (_request, response) => sendText(response, 200, 'a file'));
     server.route('/files/own/', (_request, response) => sendText(response, 200, 'an own file'));

@@ -108,7 +108,9 @@ describe('a Kafka connection', () => {
     expect(traffic.producedRecords).toBe(20 * 17);
   });
 
-  it('spreads a request of many writes over ticks, and keeps later writes behind it', async () => {
+  it('spreads a request of many writes over ticks, and keeps later writes behind it', {
+    tags: 'slow',
+  }, async () => {
     const { time, run, kafka, traffic } = await setUp();
     const partitionData = Array.from({ length: 2_500 }, () => ({ records: batchOf(1) }));
     const ticks = new Set<number>();
@@ -186,7 +188,9 @@ describe('Kafka requests over 16 MiB', () => {
     expect([stalled.isClosed, traffic.producedRecords]).toEqual([true, 31]);
   });
 
-  it('are served if they produce, and otherwise close the connection', async () => {
+  it('are served if they produce, and otherwise close the connection', {
+    tags: 'slow',
+  }, async () => {
     const broker = await setUp();
     const { run, kafka, traffic } = broker;
     await sendTogether(broker, [kafka], 17);
@@ -257,7 +261,9 @@ describe('a Kafka connection with bad input', () => {
     expect(topics).toMatchObject([{ partitions: [stored] }]);
   });
 
-  it('is not served while it reads no responses, and is closed if that lasts', async () => {
+  it('is not served while it reads no responses, and is closed if that lasts', {
+    tags: 'slow',
+  }, async () => {
     const { time, run, kafka, traffic } = await setUp();
     await run(kafka.send(produceApi, 9, write('t', 600_000)));
     kafka.socket.setPaused(true);
@@ -273,7 +279,9 @@ describe('a Kafka connection with bad input', () => {
     expect([...traffic.kafkaDisconnects]).toEqual([['DEADLINE_EXCEEDED', 1]]);
   });
 
-  it('is evicted when incomplete requests fill the memory for clients', async () => {
+  it('is evicted when incomplete requests fill the memory for clients', {
+    tags: 'slow',
+  }, async () => {
     const { run, kafka, connect, traffic } = await setUp();
     const partial = Buffer.alloc(limits.maxRpcMessageBytes);
     partial.writeInt32BE(partial.length);

@@ -105,7 +105,7 @@ describe('Fetch', () => {
     expect(batchesOf(await fetch({}, nearby))).toHaveLength(1);
   });
 
-  it('reads past the empty batches of a compacted log', async () => {
+  it('reads past the empty batches of a compacted log', { tags: 'slow' }, async () => {
     const { produce, fetch, time, listOffset } = await recordsFixture({
       'cleanup.policy': 'compact',
       'segment.bytes': '4096',

@@ -337,7 +337,9 @@ describe('key order', () => {
 });
 
 describe('memory', () => {
-  it('stays under 40 MB for a million delayed records, which do not hold up a ready one', () => {
+  it('stays under 40 MB for a million delayed records, which do not hold up a ready one', {
+    tags: 'slow',
+  }, () => {
     const queue = new Fixture([]);
     const delayed = plain(1_000).map((_, index) => ({ dueMs: 1 + index }));
     for (let round = 0; round < 1_000; round++) queue.append(delayed);

@@ -125,7 +125,7 @@ describe('the permission table', () => {
     permissionTable.map(
       (row) => [row.operation, row.needs.join(' and ') || 'no rights', row] as const,
     ),
-  )('%s needs %s', async (_operation, _needs, row) => {
+  )('%s needs %s', { tags: 'slow' }, async (_operation, _needs, row) => {
     // Kafka has no error code for a request before authentication, so the connection is closed.
     const anonymous = await attempt(row, 'anonymous');
     expect(/^(UNAUTHENTICATED|CONNECTION_LOST)/.test(anonymous), anonymous).toBe(

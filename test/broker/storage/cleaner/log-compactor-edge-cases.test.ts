@@ -122,7 +122,9 @@ describe('compaction of a deleted key', () => {
     expect(await readKey('gone')).toEqual([]);
   });
 
-  it('removes the key from a batch that is too large to take a delete horizon', async () => {
+  it('removes the key from a batch that is too large to take a delete horizon', {
+    tags: 'slow',
+  }, async () => {
     const withValueOf = (bytes: number): Buffer =>
       keyedBatch({ baseOffset: 0 }, [
         { key: 'gone', value: '' },

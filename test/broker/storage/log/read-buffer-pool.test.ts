@@ -104,7 +104,7 @@ describe('log reads with pooled buffers', () => {
     for (const [at, item] of found.entries()) expectBatches(item, 10 * at);
   });
 
-  it('return intact batches for any maxBytes', async () => {
+  it('return intact batches for any maxBytes', { tags: 'slow' }, async () => {
     const world = await manyBatches(30, 100_000);
     for (const maxBytes of [1, 262_144, 262_145, 600_000, 1_048_576, 2_500_000]) {
       for (let from: Offset = offset(0); from < 30; ) {

@@ -156,7 +156,7 @@ describe('replica balancing plan', () => {
     },
   );
 
-  it('returns no moves after its plan has been applied', () => {
+  it('returns no moves after its plan has been applied', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(anyLayout, (spec) => {
         const cluster = buildCluster(spec);

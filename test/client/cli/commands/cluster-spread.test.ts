@@ -59,7 +59,9 @@ describe('highwater cluster spread', () => {
     expect(err.split('orders/0 has no leader')).toHaveLength(reports + 1);
   });
 
-  it('runs at most --moves reassignments and lists them on an interrupt', async () => {
+  it('runs at most --moves reassignments and lists them on an interrupt', {
+    tags: 'slow',
+  }, async () => {
     cluster.completesReassignments = false;
     const stop = new AbortController();
     cluster.clientClock.after(90_000, () => stop.abort());

@@ -192,7 +192,9 @@ describe('highwater topic', () => {
     expect(code).toBe(2);
   });
 
-  it('create excludes a broker being removed from the default replication factor', async () => {
+  it('create excludes a broker being removed from the default replication factor', {
+    tags: 'slow',
+  }, async () => {
     await using real = await startCluster({ nodes: 3 });
     await using client = await connect({ brokers: real.brokers });
     // The only replica will be offline, which keeps the removal in progress.

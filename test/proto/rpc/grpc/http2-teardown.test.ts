@@ -26,7 +26,9 @@ describe('HTTP/2 stream teardown during frame parsing', () => {
     expect(output).toBe(`1 ${constants.NGHTTP2_ENHANCE_YOUR_CALM}\n`);
   });
 
-  it('the server rejects a stream that arrives in the same write as a GOAWAY', async () => {
+  it('the server rejects a stream that arrives in the same write as a GOAWAY', {
+    tags: 'slow',
+  }, async () => {
     const output = await runChild('crossing-frames-process.ts', 'goaway');
     expect(output).toBe(`5 ${constants.NGHTTP2_REFUSED_STREAM}\n`);
   });

@@ -117,7 +117,9 @@ describe('fencing with many partitions', () => {
     expect([1, 2].map((id) => world.broker(id).state)).toEqual(['fenced', 'fenced']);
   });
 
-  it('does not let a slightly faster broker win all of thousands of elections', () => {
+  it('does not let a slightly faster broker win all of thousands of elections', {
+    tags: 'slow',
+  }, () => {
     const { world, kill } = hosting(2_000, [1, 2, 3], 2_000);
     kill();
     world.settle();
