@@ -6,7 +6,7 @@ import { readKills, saveKills, tryKill, type Verdict } from './kills.ts';
 import { mutants } from './mutants.ts';
 
 /** Node never unloads a module, and the bundles of all mutants do not fit in one heap. */
-const batchSize = 40;
+const batchSize = 10;
 
 const usage = `Patches one bug at a time into the product and checks that a test harness detects it.
 
