@@ -1,7 +1,6 @@
 /** The test suites. A file's folder or suffix decides which one it belongs to: see docs/testing.md. */
 import { defineConfig } from 'vitest/config';
 import type { ProjectConfig } from 'vitest/node';
-import { youngGenerationFlags } from './test/support/v8-flags.ts';
 
 const minute = 60_000;
 
@@ -26,7 +25,7 @@ function suite(name: string, files: string, options: ProjectConfig = {}) {
   };
   const tags = [{ name: 'slow', description: 'Left out of `npm test`.', timeout: 5 * minute }];
   // Tests provoke process warnings on purpose. Listeners still receive them.
-  const execArgv = ['--no-warnings', ...youngGenerationFlags];
+  const execArgv = ['--no-warnings'];
   return { test: { name, tags, execArgv, include: [files], ...timeouts, ...options } };
 }
 

@@ -5,7 +5,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism, constants, setPriority } from 'node:os';
 import { bundleMutant, importMutant } from '../../mutants/mutants.ts';
-import { youngGenerationFlags } from '../../support/v8-flags.ts';
 import { nothingLeftOut } from '../cluster/reduction.ts';
 import {
   replayCommand,
@@ -119,7 +118,7 @@ async function* runInProcesses(
  */
 function startWorker(module: string): ChildProcess {
   // Advanced serialization preserves maps and errors.
-  const worker = fork(module, { serialization: 'advanced', execArgv: youngGenerationFlags });
+  const worker = fork(module, { serialization: 'advanced', execArgv: [] });
   if (worker.pid !== undefined) setPriority(worker.pid, constants.priority.PRIORITY_LOW);
   return worker;
 }
