@@ -303,6 +303,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectUnclaimedJobReturns(),
     (module) => module.expectPoisonDiesAlone(5),
     (module) => module.expectOneStart('a frozen leader', 20_000),
+    (module) => module.expectOnlyHolderReclaims(),
   ]),
   {
     name: 'queue-workload',

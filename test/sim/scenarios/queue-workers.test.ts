@@ -2,6 +2,7 @@ import { describe, it } from 'vitest';
 import {
   expectLostDeliveryReturns,
   expectOneStart,
+  expectOnlyHolderReclaims,
   expectPoisonDiesAlone,
   expectUnclaimedJobReturns,
   expectVerdictsFollowLeader,
@@ -17,6 +18,8 @@ describe('a change of leader', () => {
   );
 
   it('lets workers settle and release the jobs that they hold', expectVerdictsFollowLeader);
+
+  it('lets only the holder of a job acknowledge it', { tags: 'slow' }, expectOnlyHolderReclaims);
 
   it(
     "delays only a dead worker's jobs, for the grace period",

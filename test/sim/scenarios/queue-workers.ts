@@ -1,6 +1,7 @@
 /** Scenarios in which our client's workers meet changes of leader, lost responses and crashes. */
 import { deepStrictEqual, ok, strictEqual } from 'node:assert';
 import { reclaimGraceMs } from '../../../proto/model/delivery.ts';
+import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startQueue } from '../../client/queue/queue-cluster.ts';
 import {
@@ -11,6 +12,7 @@ import {
   numbered,
   type QueueFixture,
 } from '../../client/queue/workers.ts';
+import { acknowledgementOf, RawWorker } from '../cluster/queues/raw-worker.ts';
 
 const oneAttempt = { attempts: 1, lockMs: 30_000 };
 
@@ -98,6 +100,25 @@ export async function expectUnclaimedJobReturns(): Promise<void> {
     .run((job) => waits.set(label(job), Math.round((q.clock.now() - movedMs) / reclaimGraceMs)));
   await q.until(() => waits.size === 2);
   deepStrictEqual(Object.fromEntries(waits), { 'free#1': 0, 'held#1': 1 });
+}
+
+/** A new leader takes a job's acknowledgement only from its holder, even if another knows the delivery. */
+export async function expectOnlyHolderReclaims(): Promise<void> {
+  const q = await startQueue(oneAttempt, 3);
+  await q.send('held');
+  const jobs = await q.run(q.client.admin.describeTopic('jobs'));
+  const partition = { topicId: topicId(jobs.topicId), partition: partitionNumber(0) };
+  const holder = new RawWorker(q.cluster, 'mail', 'holder', partition);
+  holder.reclaims = true;
+  const received = await q.run(holder.receive({ maxWaitMs: 5_000 }));
+  const acks = received.map((job) => acknowledgementOf(job, 'accept'));
+  strictEqual(acks.length, 1);
+  await moveLeader(q);
+  await q.until(async () => (await q.describe()).ready !== undefined);
+  holder.findLeader();
+  const refused = await q.run(holder.acknowledge(acks, undefined, 'other'));
+  strictEqual(refused.length, 1, 'S74 another worker reclaimed the job');
+  deepStrictEqual(await q.run(holder.acknowledge(acks)), []);
 }
 
 /** A job whose response is lost is delivered again at once, and keeps its only attempt. */
