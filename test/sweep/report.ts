@@ -4,8 +4,6 @@ import type { ProcessNode } from '../support/process-cluster.ts';
 import type { Outcome } from './caller.ts';
 import { metric } from './cluster.ts';
 
-const maxTickCpuMs = 500;
-
 interface LogLine {
   readonly time: string | number;
   readonly event: string;
@@ -15,14 +13,16 @@ interface LogLine {
 
 export class Report {
   readonly #isVerbose: boolean;
+  readonly #maxTickCpuMs: number;
   readonly #cases: { readonly label: string; readonly startMs: number }[] = [];
   readonly #longestTicks = new Map<string, { readonly cpuMs: number; readonly label: string }>();
   #failureCount = 0;
   #sentCount = 0;
   #acceptedCount = 0;
 
-  constructor(isVerbose: boolean) {
+  constructor(isVerbose: boolean, maxTickCpuMs: number) {
     this.#isVerbose = isVerbose;
+    this.#maxTickCpuMs = maxTickCpuMs;
   }
 
   get hasFailed(): boolean {
@@ -60,7 +60,8 @@ export class Report {
     if (!node.isRunning) throw new Error(`node ${node.id} exited: ${node.log.slice(-3).join('')}`);
     const seconds = await metric(node, 'highwater_tick_cpu_max_seconds');
     if (seconds === 0) this.fail(`node ${node.id} does not measure its ticks`);
-    if (seconds * 1_000 > maxTickCpuMs) this.fail(`node ${node.id} had a tick of ${seconds} s`);
+    if (seconds * 1_000 > this.#maxTickCpuMs)
+      this.fail(`node ${node.id} had a tick of ${seconds} s`);
   }
 
   readLog({ id, logPath }: ProcessNode): void {
@@ -71,7 +72,7 @@ export class Report {
       const atMs = new Date(time).getTime() - cpuMs / 2;
       const label = this.#cases.findLast(({ startMs }) => startMs <= atMs)?.label ?? 'startup';
       if (event !== 'long-tick') this.fail(`node ${id} logged ${text}`, label);
-      if (cpuMs > maxTickCpuMs)
+      if (cpuMs > this.#maxTickCpuMs)
         this.fail(`${operation} took ${cpuMs} ms of CPU in one tick on node ${id}`, label);
       if (cpuMs > (this.#longestTicks.get(operation)?.cpuMs ?? 0))
         this.#longestTicks.set(operation, { cpuMs, label });

@@ -31,6 +31,7 @@ cluster. Then restarts, compacts, backs up and restores it.
   --cases REGEX       Only the cases whose label matches.
   --one-in N          Only one case in N. Every valid request is still sent.
   --seed N            Selects those cases. Seeds 1 to N cover all of them.
+  --max-tick-ms N     The most CPU time that one tick may use (default: 500).
   --requests-only     Stop before the restart.
   --verbose           Print the outcome of every case.`;
 
@@ -40,6 +41,7 @@ const { values: options } = parseToolOptions(usage, {
     cases: { type: 'string', default: '' },
     'one-in': { type: 'string', default: '1' },
     seed: { type: 'string', default: '1' },
+    'max-tick-ms': { type: 'string', default: '500' },
     'requests-only': { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
   },
@@ -55,7 +57,9 @@ assert(
   '--one-in and --seed take whole numbers',
 );
 assert(selected.length > 0, `no operation matches ${options.operations}`);
-const report = new Report(options.verbose);
+const maxTickMs = Number(options['max-tick-ms']);
+assert(maxTickMs > 0, `--max-tick-ms takes a positive number, not "${options['max-tick-ms']}"`);
+const report = new Report(options.verbose, maxTickMs);
 const directory = await mkdtemp(join(tmpdir(), 'highwater-sweep-'));
 const bucketOf = (name: string): string => pathToFileURL(join(directory, name)).href;
 
