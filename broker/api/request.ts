@@ -85,7 +85,7 @@ export async function nextTurn(context: RequestContext): Promise<void> {
 export async function mapInTurns<Item, Result>(
   context: RequestContext,
   items: readonly Item[],
-  serve: (item: Item) => Promise<Result>,
+  serve: (item: Item) => Result | Promise<Result>,
 ): Promise<Result[]> {
   const results: Result[] = [];
   while (results.length < items.length) {

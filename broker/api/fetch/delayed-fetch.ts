@@ -14,7 +14,7 @@ import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
-import type { RequestContext } from '../request.ts';
+import { itemsPerTurn, nextTurn, type RequestContext } from '../request.ts';
 import { type PartitionData, PartitionReader, partitionOverheadBytes } from './partition-reader.ts';
 import { maxDiskReads, ReadScheduler } from './read-scheduler.ts';
 import { mergeAborts } from './transaction-filter.ts';
@@ -152,7 +152,9 @@ export class DelayedFetch {
   }
 
   async #pass(readers: readonly PartitionReader[]): Promise<void> {
+    let count = 0;
     for (const reader of readers) {
+      if (++count % itemsPerTurn === 0) await nextTurn(this.#context);
       if (this.#mustReadAlone(reader)) await this.#finishDiskReads();
       this.#context.signal.throwIfAborted();
       for (let hasMore = true; hasMore && this.#scheduler.hasMemory; ) hasMore = this.#step(reader);

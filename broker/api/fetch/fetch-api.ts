@@ -7,6 +7,8 @@ import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
   bareResultBytes,
   type ClientStream,
+  itemsPerTurn,
+  mapInTurns,
   type RequestContext,
   type StreamSession,
 } from '../request.ts';
@@ -60,13 +62,6 @@ export class FetchApi {
         bareResultBytes * request.partitions.length,
         Math.min(clock.now() + maxQuotaWaitMs, responseDeadline(context, clock)),
       ));
-    const entries = request.partitions.map((read) =>
-      this.#openReader(context, read, request.level, request.onDenied),
-    );
-    if (!isWithinQuota)
-      return entries.map((entry) =>
-        entry instanceof PartitionReader ? entry.emptyResult(false) : entry,
-      );
     const rate = quota.perSecond(principal);
     // A response holds at most a second's worth, so that records flow evenly.
     const fetchLimits = Number.isFinite(rate)
@@ -76,11 +71,20 @@ export class FetchApi {
           maxWaitMs: isDelayed ? 0 : request.maxWaitMs,
         }
       : request;
-    const results = await admission.statePools.whileWaiting(principal, entries.length, () =>
-      new DelayedFetch(entries, fetchLimits, context, admission.unsentReads).run(clock),
-    );
+    const reads = request.partitions;
+    const open = (read: PartitionRead): PartitionReader | PartitionData =>
+      this.#openReader(context, read, request.level, request.onDenied);
+    const results = await admission.statePools.whileWaiting(principal, reads.length, async () => {
+      const entries =
+        reads.length <= itemsPerTurn ? reads.map(open) : await mapInTurns(context, reads, open);
+      if (isWithinQuota)
+        return new DelayedFetch(entries, fetchLimits, context, admission.unsentReads).run(clock);
+      return entries.map((entry) =>
+        entry instanceof PartitionReader ? entry.emptyResult(false) : entry,
+      );
+    });
     results.forEach(({ topicId, batchBytes, nextOffset }, index) => {
-      const read = request.partitions[index];
+      const read = reads[index];
       if (read === undefined || batchBytes === 0) return;
       quota.charge(principal, batchBytes);
       // The right to read may have been revoked during the wait.

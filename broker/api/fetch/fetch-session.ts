@@ -19,6 +19,7 @@ import {
   bareResultBytes,
   type ClientStream,
   failureDetailBytes,
+  itemsPerTurn,
   type RequestContext,
   type StreamSession,
 } from '../request.ts';
@@ -51,6 +52,11 @@ export interface FetchSessionOptions {
   readonly openReader: (read: PartitionRead, level: ReadLevel) => PartitionReader | PartitionData;
 }
 
+/** A partition to start or stop. */
+type Change =
+  | { readonly kind: 'start'; readonly read: PartitionRead; readonly level: ReadLevel }
+  | { readonly kind: 'stop'; readonly partition: PartitionIdentity };
+
 interface Message {
   readonly partitions: PartitionData[];
   readonly reads: LogRead[];
@@ -64,6 +70,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   readonly #scheduleSend: () => void;
   readonly #principal: Principal;
   readonly #throttle: Throttle;
+  /** Changes that did not fit in the turn of their request. The stream is paused while there are any. */
+  readonly #changes: Change[] = [];
   readonly #readers = new Map<string, PartitionReader>();
   /** Readers whose consumer already knows that it has reached the high watermark. */
   readonly #reportedCaughtUp = new Set<PartitionReader>();
@@ -78,6 +86,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   #level: ReadLevel = 'session';
   #maxMessageBytes: number = limits.maxClientMessageBytes;
   #canSend = true;
+  #isPaused = false;
   /** Set while a memory limit blocks reading, until one of this session's messages is sent. */
   #isOutOfMemory = false;
   /** Set when no more credit or partitions will arrive. */
@@ -94,7 +103,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     this.#options = options;
     this.#state = statePools.openSession(context.principal);
     this.#unsent = unsentReads.open(context.connection);
-    this.#scheduleSend = oncePerTick(context, () => this.#sendAvailable());
+    this.#scheduleSend = oncePerTick(context, () => this.#takeTurn());
     this.#principal = context.principal;
     this.#throttle = options.admission.quotas.fetch.createThrottle(this.#scheduleSend);
     this.#scheduler = new ReadScheduler(
@@ -110,11 +119,10 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     if (request.maxMessageBytes !== undefined)
       this.#maxMessageBytes = Math.max(1, request.maxMessageBytes - partitionOverheadBytes);
     this.#creditBytes += request.creditBytes;
-    for (const partition of request.stop) this.#stop(partition);
-    for (const read of request.start) this.#start(read);
-    checkPartitionLimit(this.#partitionCount);
-    this.#state.reserve(this.#partitionCount * sessionBytes.partition);
-    this.#scheduleSend();
+    for (const partition of request.stop) this.#changes.push({ kind: 'stop', partition });
+    for (const read of request.start)
+      this.#changes.push({ kind: 'start', read, level: this.#level });
+    this.#applyChanges();
   }
 
   onDrain(): void {
@@ -135,6 +143,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     this.#isClosed = true;
     this.#throttle.close();
     this.#scheduler.close();
+    this.#changes.length = 0;
     this.#readers.clear();
     this.#reportedCaughtUp.clear();
     this.#state.close();
@@ -142,8 +151,34 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     this.#stream.end();
   }
 
-  #start(read: PartitionRead): void {
-    const reader = this.#options.openReader(read, this.#level);
+  /** Nothing is sent until all changes are applied, so that no credit goes to a stopped partition. */
+  #takeTurn(): void {
+    if (this.#changes.length === 0) return this.#sendAvailable();
+    try {
+      this.#applyChanges();
+    } catch (caught) {
+      this.#stream.cancel(HighwaterError.from(caught));
+    }
+  }
+
+  /** Applies one turn's worth of changes. Throws if the session exceeds a limit. */
+  #applyChanges(): void {
+    for (const change of this.#changes.splice(0, itemsPerTurn))
+      if (change.kind === 'start') this.#start(change.read, change.level);
+      else this.#stop(change.partition);
+    checkPartitionLimit(this.#partitionCount);
+    this.#state.reserve((this.#partitionCount + this.#changes.length) * sessionBytes.partition);
+    const hasChanges = this.#changes.length > 0;
+    if (hasChanges !== this.#isPaused) {
+      this.#isPaused = hasChanges;
+      if (hasChanges) this.#stream.pause();
+      else this.#stream.resume();
+    }
+    this.#scheduleSend();
+  }
+
+  #start(read: PartitionRead, level: ReadLevel): void {
+    const reader = this.#options.openReader(read, level);
     if (!(reader instanceof PartitionReader)) {
       this.#notices.push(reader);
       return;
@@ -173,7 +208,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   }
 
   #sendAvailable(): void {
-    while (!this.#isClosed && this.#canSend) {
+    for (let sentResults = 0; !this.#isClosed && this.#canSend; ) {
+      if (sentResults >= itemsPerTurn) return this.#scheduleSend();
       this.#isOutOfMemory =
         !mayRead(this.#options.admission.unsentReads, this.#unsent) ||
         this.#overheadBytes > limits.maxRpcStreamBufferBytes;
@@ -187,6 +223,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
       const message =
         this.#notices.length > 0 ? this.#takeNotices(targetBytes) : this.#readMessage(targetBytes);
       this.#state.set(this.#partitionCount * sessionBytes.partition);
+      sentResults += message.partitions.length;
       if (message.partitions.length > 0) this.#send(message);
       else if (this.#notices.length === 0) {
         if (this.#isEnding && (this.#creditBytes <= 0 || this.#readers.size === 0))

@@ -1,14 +1,18 @@
 import { describe, expect, it } from 'vitest';
 import { maxReadBytes } from '../../../../broker/api/fetch/delayed-fetch.ts';
+import { itemsPerTurn } from '../../../../broker/api/request.ts';
 import {
   type FetchResponse,
   fetchService,
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
+import { createFailure } from '../../../../proto/model/failure.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
+import { oncePerTick } from '../../../../proto/runtime/time-slicing.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
+import { apiFixture, fakePartitions } from '../api-fixture.ts';
 import {
   coldLeader,
   count,
@@ -287,4 +291,51 @@ describe('fetch size limits', () => {
       expect(Math.max(...messages.map(encodedSize))).toBeLessThanOrEqual(maxMessageBytes);
     },
   );
+});
+
+describe('a fetch of thousands of partitions', () => {
+  const partitions = elsewhere(3 * itemsPerTurn);
+  const streamDefaults = { creditBytes: 1e6, level: 'leader', maxMessageBytes: 0 } as const;
+
+  /** Counts the partitions that are looked up in each tick. */
+  async function serveCountingLookups() {
+    const perTick = [0];
+    const rpc = apiFixture({
+      partitions: fakePartitions(() => {
+        perTick.push((perTick.pop() ?? 0) + 1);
+        countNextTick();
+        return { kind: 'failed', failure: createFailure('NOT_LEADER') };
+      }),
+    });
+    const countNextTick = oncePerTick(rpc.serverClock, () => void perTick.push(0));
+    return { rpc, channel: await rpc.start(), perTick };
+  }
+
+  it('opens them over several ticks, and answers in request order', async () => {
+    const { rpc, channel, perTick } = await serveCountingLookups();
+    const response = channel.unary(
+      fetchService.fetch,
+      { partitions, maxWaitMs: 0, minBytes: 0, maxBytes: 0, level: 'leader' },
+      { timeoutMs: 60_000 },
+    );
+    await rpc.time.advance(100);
+    expect((await response).partitions.map(({ partition }) => partition)).toEqual(
+      partitions.map(({ partition }) => partition),
+    );
+    expect(Math.max(...perTick)).toBe(itemsPerTurn);
+  });
+
+  it('starts them over several ticks on a stream, before those of the next message', async () => {
+    const { rpc, channel, perTick } = await serveCountingLookups();
+    const answered: number[] = [];
+    const stream = channel.stream(fetchService.fetchStream, {
+      onMessage: (message) => void answered.push(...message.partitions.map((at) => at.partition)),
+      onClose() {},
+    });
+    stream.send({ ...streamDefaults, start: partitions, stop: [] });
+    stream.send({ ...streamDefaults, start: elsewhere(1), stop: [] });
+    await rpc.time.advance(100);
+    expect(answered).toEqual([...partitions.map(({ partition }) => partition), 0]);
+    expect(Math.max(...perTick)).toBeLessThanOrEqual(itemsPerTurn + 1);
+  });
 });
