@@ -85,6 +85,8 @@ export function runTransformer(
         topics: [transactionTopics.events],
         from: 'earliest',
         sessionTimeoutMs: 1_000,
+        // An operator may delete inputs that the group has not reached.
+        onOutOfRange: 'earliest',
       });
       await consumer.transform(
         async (record, transaction) => {
