@@ -8,7 +8,9 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import type { Steps } from '../../proto/model/steps.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
+import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import { snapshotPositions, withByteAndTimeLag, withRecordLag } from '../api/group/group-lag.ts';
 import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
@@ -97,7 +99,7 @@ async function measureGroups(
   const image = node.image();
   // A node that is cut off may have been replaced as coordinator, and would report old offsets.
   if (image === undefined || !node.isInTouch()) return { rows: [], skipped: [] };
-  const report = listPositions(node, image);
+  const report = await runSliced(node.clock, listPositions(node, image));
   const measurements = Array.from(
     image.brokers.values(),
     async ({ nodeId, peerHost: host, peerPort: port }) => {
@@ -113,11 +115,12 @@ async function measureGroups(
   return report;
 }
 
-function listPositions(node: NodeView, image: MetadataImage): LagReport {
+function* listPositions(node: NodeView, image: MetadataImage): Steps<LagReport> {
   const rows: LagRow[] = [];
   const skipped: string[] = [];
   let remaining = maxPositions;
-  for (const state of node.groups()) {
+  // A copy, because a shard may unload between two steps.
+  for (const state of [...node.groups()]) {
     const { group } = state;
     const positions = remaining > 0 ? snapshotPositions(state, image) : [];
     for (const { key, committedOffset } of positions.slice(0, remaining)) {
@@ -137,6 +140,7 @@ function listPositions(node: NodeView, image: MetadataImage): LagReport {
     }
     remaining -= Math.max(1, positions.length);
     if (remaining < 0) skipped.push(group);
+    yield 1 + positions.length;
   }
   return { rows, skipped };
 }

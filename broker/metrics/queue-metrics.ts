@@ -3,15 +3,24 @@
 import type { ShareLeader, ShareStats } from '../queue/share-leader.ts';
 import type { NodeView } from './node-view.ts';
 import type { MetricsRegistry } from './registry.ts';
+import { keepLargest } from './replication-metrics.ts';
 
 type Sample = readonly [labels: Record<string, string>, value: number];
 
+/** Each partition has a dozen series, and clients can create tens of thousands of queue partitions. */
+const maxPartitions = 2_000;
+
 export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void {
+  const loaded = registry.oncePerScrape(() =>
+    node.shareLeaders().flatMap((leader) => {
+      const stats = leader.stats();
+      return stats === undefined ? [] : [[{ leader, stats }, urgencyOf(leader, stats)] as const];
+    }),
+  );
+  const shown = registry.oncePerScrape(() => keepLargest(loaded(), maxPartitions));
   const from = (select: (stats: ShareStats, leader: ShareLeader) => Sample[]) =>
     function* (): Iterable<Sample> {
-      for (const leader of node.shareLeaders()) {
-        const stats = leader.stats();
-        if (stats === undefined) continue;
+      for (const [{ leader, stats }] of shown()) {
         const queue = leader.queue.name;
         const { topic } = leader.ref;
         const partition = String(leader.ref.partition);
@@ -19,6 +28,11 @@ export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void
           yield [{ queue, topic, partition, ...labels }, value];
       }
     };
+  registry.gauge(
+    'highwater_queue_partitions_omitted',
+    `Queue partitions left out of the other queue metrics. Those report ${maxPartitions} per node: first any with blocked dead letters, then those with the oldest unfinished records.`,
+    () => loaded().length - shown().length,
+  );
   registry.gauge(
     'highwater_queue_records',
     "A queue's unfinished records, by state: ready, in_flight or delayed.",
@@ -57,4 +71,10 @@ export function addQueueMetrics(registry: MetricsRegistry, node: NodeView): void
       Object.entries<number>(share?.counters ?? {}).map(([event, count]) => [{ event }, count]),
     ),
   );
+}
+
+/** Ranks the partitions that alerts are about above the others. */
+function urgencyOf(leader: ShareLeader, { oldestTimestampMs }: ShareStats): number {
+  if (leader.blockedDeadLetters > 0) return 1;
+  return -Math.max(0, oldestTimestampMs ?? Number.MAX_SAFE_INTEGER);
 }

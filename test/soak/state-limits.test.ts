@@ -74,11 +74,13 @@ async function startNode() {
       await Promise.all(Array.from({ length: width }, (_, id) => fillOn(id)));
     },
     restart: async (): Promise<void> => {
-      const openQueuePartitions = async () =>
-        (await (await fetch(`http://${node.http}/metrics`)).text()).split(
-          '\nhighwater_queue_oldest_age_seconds{',
-        ).length;
+      // Queue metrics cover a fixed number of partitions, and count the rest.
+      const openQueuePartitions = async () => {
+        const text = await (await fetch(`http://${node.http}/metrics`)).text();
+        return Number(/^highwater_queue_partitions_omitted (\d+)/m.exec(text)?.[1]);
+      };
       const before = await openQueuePartitions();
+      expect(before).toBeGreaterThan(0);
       await node.kill('SIGKILL');
       node.start();
       await node.ready(patience.timeout);

@@ -15,4 +15,15 @@ describe('node metrics', () => {
     await cluster.kill(3);
     await expect.poll(offline).toBe('highwater_partitions_offline 1');
   });
+
+  it('reports at most 2,000 queue partitions, and counts the rest', { tags: 'slow' }, async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'jobs', partitions: 201 });
+    for (let at = 0; at < 10; at++)
+      await client.admin.createQueue({ name: `queue-${at}`, topics: ['jobs'] });
+    const scrape = async () => (await fetch(`http://${cluster.httpAddresses[0]}/metrics`)).text();
+    await expect.poll(scrape, { interval: 500 }).toContain('queue_partitions_omitted 10\n');
+    expect((await scrape()).match(/^highwater_queue_paused\{/gm)).toHaveLength(2_000);
+  });
 });
