@@ -15,6 +15,7 @@ import {
 import { limits } from '../../../proto/model/limits.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
@@ -39,6 +40,8 @@ import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import {
   type ClientStream,
+  itemsPerTurn,
+  mapInTurns,
   type RequestContext,
   remoteHostOf,
   type StreamSession,
@@ -101,6 +104,12 @@ export interface GroupOffset extends PartitionRef {
 
 export interface CommitResult extends TopicIdPartition {
   readonly failure?: Failure | undefined;
+}
+
+/** An offset of a commit. Without an `entry` for the coordinator, its result has a failure. */
+interface CheckedOffset {
+  readonly result: CommitResult;
+  readonly entry?: Commit['offsets'][number];
 }
 
 export interface FetchOffsetsRequest {
@@ -188,14 +197,20 @@ export class GroupApi {
     if (this.#completed.has(context, request))
       return request.offsets.map(({ topicId, partition }) => ({ topicId, partition }));
     const { transaction } = request;
-    if (transaction !== undefined) {
+    if (transaction !== undefined)
       authorizeTransaction(this.#options, context, 'write', transaction.transactionalId);
+    const check = (entry: GroupOffset) => this.#checkOffset(context, request, entry);
+    const checked =
+      request.offsets.length <= itemsPerTurn
+        ? request.offsets.map(check)
+        : await mapInTurns(context, request.offsets, check);
+    if (transaction !== undefined) {
       const { guard } = this.#options.transactions;
       const participant = { kind: 'group', key: request.group } as const;
       // The last check and the write are in one tick, so no marker can come between them.
       while (!guard.admits(participant, transaction)) await guard.verify(participant, transaction);
     }
-    const commit = () => this.#commit(context, request);
+    const commit = () => this.#commit(context, request, checked);
     // Only an administrator's reset has a request ID.
     const action = request.requestId
       ? 'resetOffsets'
@@ -373,49 +388,56 @@ export class GroupApi {
     this.#options.admission.authorize(context, operation, { kind: 'group', name: group });
   }
 
-  async #commit(context: RequestContext, request: CommitOffsetsRequest): Promise<CommitResult[]> {
-    const { coordinator, metadata, clock } = this.#options;
-    const { group } = request;
-    const committedAtMs = Math.max(0, clock.wall());
-    const results: CommitResult[] = [];
-    const offsets = request.offsets.flatMap((entry, index) => {
-      const { partition, position, isRemoval } = entry;
-      const denial = this.#options.admission.topicDenial(context, 'read', entry);
-      if (denial !== undefined) {
-        results[index] = { topicId: entry.topicId, partition, failure: denial };
-        return [];
-      }
-      const topicId = resolveTopicId(metadata.image, entry);
-      const unknown = lookupError(metadata.image, entry);
-      const code = isCheckedByAssignment(request) && topicId !== undefined ? undefined : unknown;
-      if (topicId === undefined || code !== undefined || !isValidPosition(position)) {
-        const failure = code === undefined ? invalidPosition(position) : createFailure(code);
-        results[index] = { topicId: entry.topicId, partition, failure };
-        return [];
-      }
-      const key = partitionKey(topicId, partitionNumber(partition));
-      return {
-        index,
-        partition: key,
-        ...position,
-        metadata: truncateMetadata(entry.metadata),
-        committedAtMs,
-        isRemoval,
-        lookupError: unknown,
-      };
+  /** Authorizes and validates one offset of a commit. */
+  #checkOffset(
+    context: RequestContext,
+    request: CommitOffsetsRequest,
+    sent: GroupOffset,
+  ): CheckedOffset {
+    const { admission, metadata, clock } = this.#options;
+    const { partition, position, isRemoval } = sent;
+    const refuse = (failure: Failure) => ({
+      result: { topicId: sent.topicId, partition, failure },
     });
+    const denial = admission.topicDenial(context, 'read', sent);
+    if (denial !== undefined) return refuse(denial);
+    const topicId = resolveTopicId(metadata.image, sent);
+    const unknown = lookupError(metadata.image, sent);
+    const code = isCheckedByAssignment(request) && topicId !== undefined ? undefined : unknown;
+    if (topicId === undefined || code !== undefined || !isValidPosition(position))
+      return refuse(code === undefined ? invalidPosition(position) : createFailure(code));
+    const entry = {
+      partition: partitionKey(topicId, partitionNumber(partition)),
+      offset: position.offset,
+      leaderEpoch: position.leaderEpoch,
+      metadata: truncateMetadata(sent.metadata),
+      committedAtMs: Math.max(0, clock.wall()),
+      isRemoval,
+      lookupError: unknown,
+    };
+    return { result: { topicId, partition }, entry };
+  }
+
+  async #commit(
+    context: RequestContext,
+    request: CommitOffsetsRequest,
+    checked: readonly CheckedOffset[],
+  ): Promise<CommitResult[]> {
+    const { coordinator, admission } = this.#options;
+    const offsets = checked.map(({ entry }) => entry).filter((entry) => entry !== undefined);
     const errors = await coordinator
-      .shardFor(group)
+      .shardFor(request.group)
       .commit(
-        group,
+        request.group,
         { ...request, offsets, isRestore: request.owner !== undefined },
-        this.#options.admission.ownerOf(context, request),
+        admission.ownerOf(context, request),
       );
-    offsets.forEach(({ index, partition }, position) => {
-      const code = errors[position];
-      results[index] = { failure: code && createFailure(code), ...parsePartitionKey(partition) };
+    if (checked.length > itemsPerTurn) await yieldToEventLoop(context);
+    let next = 0;
+    return checked.map(({ result, entry }) => {
+      const code = entry && errors[next++];
+      return code === undefined ? result : { failure: createFailure(code), ...result };
     });
-    return results;
   }
 }
 

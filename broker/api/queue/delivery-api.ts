@@ -84,6 +84,8 @@ const maxReceivedRecords = 20_000;
 const maxReceivedBytes = 3 * 1024 * 1024;
 /** Each offset costs a lookup, whether or not the worker holds it. */
 const maxAcknowledgedOffsets = 200_000;
+/** The ranges of one partition are applied in a single tick, so that they can be atomic. */
+const maxAcknowledgedRanges = 25_000;
 
 export class DeliveryApi {
   readonly #options: DeliveryApiOptions;
@@ -269,12 +271,16 @@ function undoLostDeliveries(
 }
 
 function checkOffsetTotal({ partitions }: AcknowledgeRequest): void {
-  const total = partitions
-    .flatMap(({ acknowledgements }) => acknowledgements)
-    .reduce(
-      (sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - firstOffset) + 1,
-      0,
+  const ranges = partitions.flatMap(({ acknowledgements }) => acknowledgements);
+  if (ranges.length > maxAcknowledgedRanges)
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `the request has ${ranges.length} acknowledgements; the limit is ${maxAcknowledgedRanges}, so split it`,
     );
+  const total = ranges.reduce(
+    (sum, { firstOffset, lastOffset }) => sum + Math.max(0, lastOffset - firstOffset) + 1,
+    0,
+  );
   if (total > maxAcknowledgedOffsets)
     throw new HighwaterError(
       'INVALID_REQUEST',

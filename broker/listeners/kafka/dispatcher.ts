@@ -19,6 +19,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
+import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
 import { itemsPerTurn, nextTurn, type RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';
@@ -103,7 +104,9 @@ export class Dispatcher {
     const call = { route, header, request, refusal: reader.refusal };
     const response = route.handler.isPipelined
       ? this.#runPipelined(call)
-      : this.#runAlone(call, reader.elementCount > itemsPerTurn ? handleInTurns : handle);
+      : reader.elementCount > itemsPerTurn
+        ? this.#runInTurns(call)
+        : this.#runAlone(call, handle);
     return {
       decodedBytes: bytesPerElement * reader.elementCount,
       response: response.then(responseEncoder(route.api, header, sasl)),
@@ -123,6 +126,14 @@ export class Dispatcher {
         return Promise.resolve(this.#fail(call, context, thrown));
       }
     });
+  }
+
+  /** Keeps the handler of a large request out of the ticks that decode it and encode its response. */
+  #runInTurns(call: Call): Promise<Response> {
+    return this.#runAlone(call, async (_, context) => {
+      await nextTurn(context);
+      return handle(call, context);
+    }).finally(() => yieldToEventLoop(this.#origin));
   }
 
   /** Responds by the deadline even if the handler does not, since it blocks the connection. */
@@ -215,14 +226,6 @@ function handle(
 ): Response | Promise<Response> {
   if (refusal !== undefined) throw refusal;
   return route.handler.handle(context, request);
-}
-
-/** Keeps the handler of a large request out of the ticks that decode it and encode its response. */
-async function handleInTurns(call: Call, context: KafkaContext): Promise<Response> {
-  await nextTurn(context);
-  const response = await handle(call, context);
-  await nextTurn(context);
-  return response;
 }
 
 function bareFrame(message: Buffer): Uint8Array[] {

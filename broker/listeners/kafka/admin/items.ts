@@ -8,7 +8,7 @@ import {
   partitionNumber,
 } from '../../../../proto/model/ids.ts';
 import { quoteName } from '../../../api/hosted-partitions.ts';
-import type { RequestContext } from '../../../api/request.ts';
+import { itemsPerTurn, nextTurn, type RequestContext } from '../../../api/request.ts';
 import { servePerKey } from '../per-key.ts';
 
 const defaultTimeoutMs = 30_000;
@@ -21,13 +21,14 @@ export interface ItemHandler<Item, Result> {
 }
 
 /** Returns the result of each distinct item, in request order. */
-export function runItems<Item, Result>(
+export async function runItems<Item, Result>(
   context: RequestContext,
   items: readonly Item[],
   handler: ItemHandler<NoInfer<Item>, Result>,
 ): Promise<Result[]> {
   const byName = new Map<string, { item: Item; isRepeated: boolean }>();
-  for (const item of items) {
+  for (const [at, item] of items.entries()) {
+    if ((at + 1) % itemsPerTurn === 0) await nextTurn(context);
     const name = handler.nameOf(item);
     byName.set(name, { item, isRepeated: byName.has(name) });
   }

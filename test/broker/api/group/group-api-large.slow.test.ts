@@ -4,8 +4,10 @@ import {
   type GroupState,
   partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
+import type { Commit } from '../../../../broker/coordinator/group/core/offsets.ts';
 import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
+import { partitionNumber } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, topicIdFor } from '../../coordinator/group/group-builders.ts';
@@ -36,6 +38,28 @@ describe('GroupApi with a very large group', () => {
     const request = { group: 'g', generation: 0, partitions: [] };
     const { offsets } = await rpc.settled(channel.unary(groupService.fetchOffsets, request, limit));
     expect(offsets.map(({ topic }) => topic)).toEqual(['a', 'a', 'a', 'a']);
+  });
+
+  it('gives each of thousands of committed offsets its own result', async () => {
+    const commit = (_: string, { offsets }: Commit) =>
+      Promise.resolve(offsets.map((entry) => (entry.offset % 2 ? 'STALE_GENERATION' : undefined)));
+    const { rpc, channel } = await serveGroups({ commit }, imageWithTopics({ a: 2 }));
+    const offsets = Array.from({ length: 6_000 }, (_, at) => ({
+      topicId: topicIdFor('a'),
+      topic: '',
+      partition: partitionNumber(at % 3),
+      position: { offset: offset(at), leaderEpoch: leaderEpoch(1) },
+      metadata: '',
+    }));
+    const request = { group: 'g', memberId: '', generation: 0, offsets };
+    const { results } = await rpc.settled(
+      channel.unary(groupService.commitOffsets, request, limit),
+    );
+    const expected = (at: number) =>
+      at % 3 === 2 ? 'UNKNOWN_PARTITION' : at % 2 ? 'STALE_GENERATION' : undefined;
+    expect(results.map(({ failure }) => failure?.code)).toEqual(
+      offsets.map((_, at) => expected(at)),
+    );
   });
 
   it('describes a group whose topics have reached the partition limit of the cluster', async () => {

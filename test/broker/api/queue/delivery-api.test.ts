@@ -187,6 +187,9 @@ describe('acknowledge', () => {
       await expect(
         worker.acknowledge(acks.map((ack) => ({ ...ack, lastOffset: offset(2 ** 50) }))),
       ).rejects.toThrow('the limit is 200000');
+      await expect(
+        worker.acknowledge(Array.from({ length: 25_001 }, () => acks).flat()),
+      ).rejects.toThrow('25001 acknowledgements; the limit is 25000');
       expect(await worker.acknowledge(acks)).toEqual([]);
       expect(await worker.acknowledge(acks)).toMatchObject([{ code: 'RECORD_FINISHED' }]);
     }),
