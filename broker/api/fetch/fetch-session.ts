@@ -208,7 +208,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   }
 
   #sendAvailable(): void {
-    for (let sentResults = 0; !this.#isClosed && this.#canSend; ) {
+    let sentResults = 0;
+    while (!this.#isClosed && this.#canSend) {
       if (sentResults >= itemsPerTurn) return this.#scheduleSend();
       this.#isOutOfMemory =
         !mayRead(this.#options.admission.unsentReads, this.#unsent) ||

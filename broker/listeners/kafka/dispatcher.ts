@@ -129,11 +129,13 @@ export class Dispatcher {
   }
 
   /** Keeps the handler of a large request out of the ticks that decode it and encode its response. */
-  #runInTurns(call: Call): Promise<Response> {
-    return this.#runAlone(call, async (_, context) => {
+  async #runInTurns(call: Call): Promise<Response> {
+    const response = await this.#runAlone(call, async (_, context) => {
       await nextTurn(context);
       return handle(call, context);
-    }).finally(() => yieldToEventLoop(this.#origin));
+    });
+    await yieldToEventLoop(this.#origin);
+    return response;
   }
 
   /** Responds by the deadline even if the handler does not, since it blocks the connection. */

@@ -47,8 +47,8 @@ describe('GroupApi with a very large group', () => {
     const offsets = Array.from({ length: 6_000 }, (_, at) => ({
       topicId: topicIdFor('a'),
       topic: '',
-      partition: partitionNumber(at % 3),
-      position: { offset: offset(at), leaderEpoch: leaderEpoch(1) },
+      partition: partitionNumber(at % 2),
+      ...(at % 3 < 2 && { position: { offset: offset(at), leaderEpoch: leaderEpoch(1) } }),
       metadata: '',
     }));
     const request = { group: 'g', memberId: '', generation: 0, offsets };
@@ -56,7 +56,7 @@ describe('GroupApi with a very large group', () => {
       channel.unary(groupService.commitOffsets, request, limit),
     );
     const expected = (at: number) =>
-      at % 3 === 2 ? 'UNKNOWN_PARTITION' : at % 2 ? 'STALE_GENERATION' : undefined;
+      at % 3 === 2 ? 'INVALID_REQUEST' : at % 2 ? 'STALE_GENERATION' : undefined;
     expect(results.map(({ failure }) => failure?.code)).toEqual(
       offsets.map((_, at) => expected(at)),
     );
