@@ -1,5 +1,7 @@
-import type { Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
+import { once } from 'node:events';
+import { connect, type Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls, TLSSocket } from 'node:tls';
+import { type Address, isIpAddress } from '../../model/host-port.ts';
 import type { ByteSocket, SocketHandlers } from '../socket.ts';
 import { formatRemoteAddress, formatSubject } from './tls.ts';
 
@@ -34,4 +36,26 @@ export function attachSocket<Handlers extends SocketHandlers>(
   socket.once('close', () => handlers.onClose());
   socket.resume();
   return handlers;
+}
+
+interface DialOptions extends Address {
+  readonly tls?: ConnectionOptions | undefined;
+  /** Abandons the attempt. It has no effect on an established connection. */
+  readonly signal?: AbortSignal;
+}
+
+/** Connects like `attachSocket`. Rejects with the error of the operating system or of TLS. */
+export async function dialSocket<Handlers extends SocketHandlers>(
+  { host, port, tls, signal }: DialOptions,
+  open: (socket: ByteSocket) => Handlers,
+): Promise<Handlers> {
+  const name = isIpAddress(host) ? {} : { servername: host };
+  const socket = tls ? connectTls({ host, port, ...name, ...tls }) : connect({ host, port });
+  try {
+    await once(socket.setNoDelay(), tls ? 'secureConnect' : 'connect', signal && { signal });
+  } catch (caught) {
+    socket.destroy();
+    throw caught;
+  }
+  return attachSocket(socket, open);
 }
