@@ -1,8 +1,11 @@
 /**
  * `npm run -s bench:publish -- <report.json>…`: writes the charts, tables and headline of saved
- * reports into the documentation, between `<!-- name -->` and `<!-- /name -->`.
+ * reports into the documentation, between `<!-- name -->` and `<!-- /name -->`. The output of
+ * `highwater bench --json` becomes the README's chart.
  */
 import { readFile, writeFile } from 'node:fs/promises';
+import { chartRows, latencyChart, throughputChart } from '../broker/bench/charts.ts';
+import type { BenchResult } from '../broker/bench/result.ts';
 import { compareBench } from './compare/bench.ts';
 import { type BenchReport, drawReport, markdownTable } from './harness/report.ts';
 import { sustainedBench } from './sustained/bench.ts';
@@ -10,7 +13,8 @@ import { sustainedBench } from './sustained/bench.ts';
 const page = 'docs/performance.md';
 
 async function publish(path: string): Promise<void> {
-  const report = JSON.parse(await readFile(path, 'utf8')) as BenchReport;
+  const report = JSON.parse(await readFile(path, 'utf8')) as BenchReport | BenchResult;
+  if ('format' in report) return publishLevels(path, report);
   const name = report.bench;
   const presentation = [compareBench, sustainedBench]
     .find((bench) => bench.name === name)
@@ -19,8 +23,8 @@ async function publish(path: string): Promise<void> {
     throw new Error(`${path} is not a report of compare or sustained`);
   if (!report.valid) throw new Error(`${path} is not valid: ${report.invalid.join('; ')}`);
   if ('skipped' in report.parity) throw new Error(`${path} is incomplete; run without --rows`);
-  const { panels, table, summary, headline } = presentation;
-  await writeFile(`docs/images/${name}.svg`, drawReport(report, panels));
+  const { charts, table, summary, headline } = presentation;
+  await writeFile(`docs/images/${name}.svg`, drawReport(report, charts));
   await replaceSection(page, name, table ? `${markdownTable(table)}\n\n${summary}` : summary);
   if (headline === undefined) return;
   const { cores, cpu, memoryGB, node, checksums, fdatasyncMs } = report.machine;
@@ -35,6 +39,13 @@ async function publish(path: string): Promise<void> {
     'machine',
     `The machine has ${cores} cores (${cpu}) and ${memoryGB} GB of memory, and a flush takes ${fdatasyncMs} ms.\nHighwater ran on Node ${node}, with checksums by \`${checksums}\`.`,
   );
+}
+
+async function publishLevels(path: string, result: BenchResult): Promise<void> {
+  if (!result.valid) throw new Error(`${path} is not valid: ${result.errors.join('; ')}`);
+  const rows = chartRows([{ name: '', result }]);
+  const charts = [throughputChart(rows), latencyChart(rows, 'p50')];
+  await writeFile('docs/images/acks-levels.svg', drawReport(result, charts));
 }
 
 async function replaceSection(file: string, name: string, content: string): Promise<void> {

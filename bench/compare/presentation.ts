@@ -1,14 +1,15 @@
 /** Turns the figures of `compare` into the chart and table of the performance page. */
+
+import { formatFigure } from '../../client/cli/report/figures.ts';
 import type { BenchOutcome, Presentation } from '../harness/bench.ts';
-import { barPanel, colors } from '../harness/chart.ts';
-import { type Figures, formatFigure } from '../harness/figures.ts';
+import { type Figures } from '../harness/figures.ts';
 import { kafkaVersion } from '../peers/locations.ts';
 
 const systems = [
-  { name: 'same_client', label: 'Highwater, franz-go', color: colors.blue },
-  { name: 'own_client', label: 'Highwater, own client', color: colors.lightBlue },
-  { name: 'kafka', label: 'Kafka, franz-go', color: colors.orange },
-  { name: 'nats', label: 'NATS, nats.go', color: colors.grey },
+  { name: 'same_client', label: 'Highwater, franz-go', color: 0 },
+  { name: 'own_client', label: 'Highwater, own client', color: 4 },
+  { name: 'kafka', label: 'Kafka, franz-go', color: 1 },
+  { name: 'nats', label: 'NATS, nats.go', color: 5 },
 ];
 
 const charted = {
@@ -59,7 +60,11 @@ export function presentComparison({ figures, samples }: BenchOutcome): Presentat
       `${times('os_1KB_vs_kafka_best')} and reads at ${times('consume_1KB_vs_kafka')}.`,
     ].join('\n'),
     summary: `**Where Kafka wins** with the same client: ${listKafkaWins(figures).join('; ') || 'no row of this run'}.`,
-    panels: measured(charted).map(([figure, title]) => barPanel(title, bars(figure))),
+    charts: measured(charted).map(([figure, title]) => ({
+      kind: 'bars',
+      title,
+      bars: bars(figure),
+    })),
     table: [
       ['', ...systems.map(({ label }) => label)],
       ...measured(tabulated).map(([figure, title]) => [

@@ -4,8 +4,7 @@ import type { Figures } from '../harness/figures.ts';
 import { diskMegabytes } from '../harness/machine.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
 import { type DriverResult, type DriverTopic, drive, driverValueBytes } from '../load/driver.ts';
-import { measureWriteAndRead } from '../load/load-cluster.ts';
-import { checkTally } from '../load/values.ts';
+import { checkTally, measureWriteAndRead } from '../load/load-cluster.ts';
 
 export type Flush = 'os' | 'ack';
 

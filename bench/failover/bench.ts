@@ -11,11 +11,11 @@ import {
   waitForLeader,
 } from '../../broker/testing/cluster-view.ts';
 import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
+import { percentile } from '../../client/cli/report/figures.ts';
 import { type Client, connect } from '../../client/index.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
 import { ProcessCluster, type ProcessNode } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { percentile } from '../harness/figures.ts';
 
 export const failoverBench: Bench = {
   name: 'failover',

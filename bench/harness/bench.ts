@@ -3,7 +3,7 @@
  * figures. The harness handles arguments, machine details, output and the exit code.
  */
 
-import type { Panel } from './chart.ts';
+import type { Chart } from '../../client/cli/report/chart.ts';
 
 /** A target value for one figure. */
 export interface Goal {
@@ -25,8 +25,8 @@ export interface Bench {
 }
 
 export interface Presentation {
-  /** The chart's panels, from top to bottom. */
-  readonly panels: readonly Panel[];
+  /** From top to bottom. */
+  readonly charts: readonly Chart[];
   /** A header, followed by the rows. */
   readonly table?: ReadonlyArray<readonly string[]>;
   /** A paragraph of Markdown. */

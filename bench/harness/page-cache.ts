@@ -9,13 +9,13 @@
  * The scratch files are held until any reclaim triggered by earlier deletions has passed.
  */
 import { execFile } from 'node:child_process';
-import { readFileSync } from 'node:fs';
 import { type FileHandle, open, readdir, unlink } from 'node:fs/promises';
 import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { until } from '../../broker/testing/cluster-view.ts';
+import { readProc } from './machine.ts';
 
 const piece = Buffer.alloc(4 * 1024 * 1024, 1);
 /** Allowance for socket buffers and heap growth, on top of a round's files. */
@@ -84,9 +84,9 @@ export class HeldMemory implements AsyncDisposable {
   }
 }
 
-/** Returns MemFree. Unlike `freemem()`, it does not count the page cache as free. */
+/** Returns MemFree. Unlike `freemem()` on Linux, it does not count the page cache as free. */
 function unusedBytes(): number {
-  return Number(/^MemFree:\s+(\d+) kB$/m.exec(readFileSync('/proc/meminfo', 'utf8'))?.[1]) * 1024;
+  return Number(/^MemFree:\s+(\d+) kB$/m.exec(readProc('meminfo'))?.[1]) * 1024 || freemem();
 }
 
 /** Writes all dirty pages to disk. Writeback in the background can halve the speed of a read. */

@@ -1,7 +1,9 @@
 /** Builds a benchmark's report and renders it as a text table. */
+
+import type { MachineFacts } from '../../broker/bench/machine.ts';
+import { type Chart, chartImage } from '../../client/cli/report/chart.ts';
 import { type Bench, type BenchOutcome, type Goal, isGoalMet, type Parity } from './bench.ts';
-import { type Panel, renderChart } from './chart.ts';
-import type { MachineFacts } from './machine.ts';
+import { hasProc } from './machine.ts';
 import { workerFlags } from './worker.ts';
 
 /** The object that `--json` prints. */
@@ -22,7 +24,12 @@ export function makeReport(
   outcome: BenchOutcome,
   facts: { readonly machine: MachineFacts; readonly invalid: readonly string[] },
 ): BenchReport {
-  const skipped = outcome.skipped ?? {};
+  const unreadable = bench.goals.filter(({ key }) => !hasProc && /cpu|rss|upload_cost/.test(key));
+  const skipped = {
+    ...Object.fromEntries(unreadable.map(({ key }) => [key, 'needs /proc'])),
+    ...outcome.skipped,
+  };
+  const figures = Object.entries(outcome.figures).filter(([, value]) => !Number.isNaN(value));
   const missing = bench.goals
     .filter(({ key }) => !Number.isFinite(outcome.figures[key]) && !Object.hasOwn(skipped, key))
     .map(({ key }) => `no figure for ${key}`);
@@ -30,7 +37,7 @@ export function makeReport(
   const skippedLines = Object.entries(skipped).map(([key, reason]) => `${key}: ${reason}`);
   return {
     bench: bench.name,
-    figures: mapValues(outcome.figures, rounded),
+    figures: mapValues(Object.fromEntries(figures), rounded),
     parity: {
       ...outcome.parity,
       node_flags: `all Node worker processes: ${workerFlags.join(' ')}`,
@@ -73,10 +80,13 @@ function goalRow(goal: Goal, report: BenchReport): string[] {
 }
 
 /** Returns an SVG chart whose caption names the machine. */
-export function drawReport({ machine, valid }: BenchReport, panels: readonly Panel[]): string {
+export function drawReport(
+  { machine, valid }: Pick<BenchReport, 'machine' | 'valid'>,
+  charts: readonly Chart[],
+): string {
   const { cores, memoryGB, cpu } = machine;
-  return renderChart(
-    panels,
+  return chartImage(
+    charts,
     `${valid ? '' : 'NOT VALID. '}One machine: ${cores} cores, ${memoryGB} GB, ${cpu}`,
   );
 }

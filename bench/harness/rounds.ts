@@ -3,8 +3,9 @@
  * (A B, B A, …), so that drift in machine speed affects all contenders equally.
  */
 
+import { formatFigure, median } from '../../client/cli/report/figures.ts';
 import type { BenchContext, BenchOutcome } from './bench.ts';
-import { type Figures, formatFigure, formatFigures, median } from './figures.ts';
+import { type Figures, formatFigures } from './figures.ts';
 
 /** The sides of a comparison, by name. Each function runs one round. */
 export type Contenders = Readonly<Record<string, () => Promise<Figures>>>;

@@ -59,7 +59,7 @@ async function save(bench: Bench, report: BenchReport): Promise<string> {
   await mkdir(resultsPath, { recursive: true });
   await writeFile(path, `${JSON.stringify(report)}\n`);
   if (bench.present !== undefined)
-    await writeFile(path.replace(/json$/, 'svg'), drawReport(report, bench.present(report).panels));
+    await writeFile(path.replace(/json$/, 'svg'), drawReport(report, bench.present(report).charts));
   return path;
 }
 

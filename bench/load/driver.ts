@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
+import type { Tally } from '../../client/cli/load/records.ts';
 import { driverProgram } from '../peers/locations.ts';
-import type { Tally } from './values.ts';
 
 export const driverValueBytes = 1024;
 export const driverNote =

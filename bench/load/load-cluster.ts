@@ -2,21 +2,18 @@
  * A three-node cluster with producer and consumer processes. Each round gets a new topic, whose
  * replicas are verified afterwards.
  */
-import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
 import { until } from '../../broker/testing/cluster-view.ts';
+import { addTallies, type Tally, tallyMismatch } from '../../client/cli/load/records.ts';
+import type { WriteResult } from '../../client/cli/load/write-load.ts';
 import { type Client, connect, type TopicSpec } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { BenchContext } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
 import { finishWriteback, HeldMemory, waitForDeletion } from '../harness/page-cache.ts';
-import { startWorker, type Worker } from '../harness/worker.ts';
-import type { LoadRequest, LoadResponse, LoadTopic, ProduceRequest } from './requests.ts';
-import { checkTally, type Tally } from './values.ts';
+import { LoadClient, type LoadTopic, type ProduceLoad } from './load-client.ts';
 
-const replicationTimeoutMs = 10_000;
-const none = { tally: { records: 0, sum: 0 } };
 /** The load that warms up a cluster or bare pipeline before its first round. */
 interface WarmUpLoad {
   readonly bytes: number;
@@ -42,9 +39,8 @@ export interface TopicShape {
 export class LoadCluster implements AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly client: Client;
-  /** The producer and consumer are separate processes so that they can run at the same time. */
-  readonly producer: Worker<LoadRequest, LoadResponse>;
-  readonly consumer: Worker<LoadRequest, LoadResponse>;
+  readonly producer: LoadClient;
+  readonly consumer: LoadClient;
   readonly #invalid: (reason: string) => void;
   #topics = 0;
 
@@ -52,8 +48,8 @@ export class LoadCluster implements AsyncDisposable {
     this.cluster = cluster;
     this.client = client;
     this.#invalid = invalid;
-    this.producer = startLoadClient();
-    this.consumer = startLoadClient();
+    this.producer = new LoadClient(cluster.brokers);
+    this.consumer = new LoadClient(cluster.brokers);
   }
 
   static async start(
@@ -72,16 +68,9 @@ export class LoadCluster implements AsyncDisposable {
   async warmUp({ bytes, batchBytes }: WarmUpLoad): Promise<void> {
     const shape = { partitions: 3, flush: 'os', valueBytes: 1024 } as const;
     const { topic } = await this.#createTopic('resident', shape);
-    await this.#send({
-      ...topic,
-      kind: 'produce',
-      form: 'batch',
-      count: Math.floor(bytes / topic.valueBytes),
-      inFlight: 16 * 1024 * 1024,
-      acks: 'all',
-      isKeyed: true,
-      batchBytes,
-    });
+    const count = Math.floor(bytes / topic.valueBytes);
+    const inFlightBytes = 16 * 1024 * 1024;
+    await this.producer.produce(topic, { count, inFlightBytes, isKeyed: true, batchBytes });
   }
 
   /** Calls `run` with a new topic that has three in-sync replicas, then deletes the topic. */
@@ -105,53 +94,39 @@ export class LoadCluster implements AsyncDisposable {
    * open the partitions and let batch sizes stabilize, then awaits `prepared`.
    */
   async produce(
-    request: ProduceRequest,
-    warmUp = 0,
+    topic: LoadTopic,
+    load: ProduceLoad,
+    warmUp: number,
     prepared?: () => Promise<void>,
-  ): Promise<Figures> {
-    const before =
-      warmUp === 0 ? none : await this.#send({ ...request, count: warmUp, isSaturated: false });
+  ): Promise<{ readonly figures: Figures; readonly written: WriteResult }> {
+    const before = await this.producer.produce(topic, { ...load, count: warmUp });
     await prepared?.();
     const nodesBefore = cpuSecondsOfAll(this.cluster.nodes);
-    const response = await this.#send(request);
+    const written = await this.producer.produce(topic, load);
     const nodesCpu = cpuSecondsOfAll(this.cluster.nodes) - nodesBefore;
-    const { records, sum } = response.tally;
-    await this.verify(request, {
-      records: before.tally.records + records,
-      sum: before.tally.sum + sum,
-    });
-    return {
-      ...transferFigures(response, request.valueBytes, nodesCpu),
-      ...(response.latency && { p99_ms: response.latency.p99 }),
-    };
+    await this.verify(topic, addTallies([before.tally, written.tally]));
+    return { figures: transferFigures(written, topic.valueBytes, nodesCpu), written };
   }
 
   /** Measures writing `count` records with `sendBatch`, and then reading them in a group. */
-  produceAndConsume(topic: LoadTopic, count: number, inFlight: number): Promise<Figures> {
-    const load = { count, inFlight, form: 'batch', acks: 'all', isKeyed: false } as const;
+  produceAndConsume(topic: LoadTopic, count: number, inFlightBytes: number): Promise<Figures> {
     return measureWriteAndRead(this.cluster.nodes, topic.valueBytes, {
-      write: () => this.#send({ ...topic, ...load, kind: 'produce' }),
-      read: () => this.consumer.call({ ...topic, kind: 'consume', group: randomUUID(), count }),
+      write: () => this.producer.produce(topic, { count, inFlightBytes }),
+      read: () => this.consumer.consume(topic, count),
     });
   }
 
   /** Reads every replica and compares what it holds with what was acknowledged. */
   async verify(topic: LoadTopic, expected: Tally): Promise<void> {
     for (const { id } of this.cluster.nodes) {
-      const tally = await this.#readTally(topic, id, expected.records);
-      if (tally.records !== expected.records)
-        this.#reportErrors(topic, [
-          `node ${id} holds ${tally.records} records of ${expected.records}`,
-        ]);
-      else if (tally.sum !== expected.sum)
-        this.#reportErrors(topic, [
-          `the records on node ${id} do not match the checksum of those sent`,
-        ]);
+      const { tally } = await this.consumer.readReplicas(topic, expected.records, id);
+      const mismatch = tallyMismatch(expected, tally);
+      if (mismatch !== undefined) this.#invalid(`${topic.topic} on node ${id}: ${mismatch}`);
     }
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.producer.close(), this.consumer.close()]);
+    for (const client of [this.producer, this.consumer]) await client[Symbol.asyncDispose]();
     await this.client.close();
     await this.cluster.stop();
   }
@@ -166,31 +141,7 @@ export class LoadCluster implements AsyncDisposable {
   ): Promise<{ readonly topic: LoadTopic; readonly topicId: string }> {
     const spec = { name, partitions, config: { flush } };
     const { topicId } = await createReplicatedTopic(this.client, spec);
-    return { topic: { brokers: this.cluster.brokers, topic: name, valueBytes }, topicId };
-  }
-
-  async #send(request: ProduceRequest): Promise<LoadResponse> {
-    const response = await this.producer.call(request);
-    this.#reportErrors(request, response.errors);
-    const { records } = response.tally;
-    if (records !== request.count)
-      this.#reportErrors(request, [`${records} of ${request.count} records acknowledged`]);
-    return response;
-  }
-
-  /** Retries while records are missing: below acks=all, the high watermark may lag the acks. */
-  async #readTally(place: LoadTopic, node: number, records: number): Promise<Tally> {
-    const deadline = performance.now() + replicationTimeoutMs;
-    for (;;) {
-      const { tally, errors } = await this.consumer.call({ ...place, kind: 'verify', node });
-      this.#reportErrors(place, errors);
-      if (tally.records >= records || performance.now() > deadline) return tally;
-      await new Promise((resolve) => setTimeout(resolve, 200));
-    }
-  }
-
-  #reportErrors({ topic }: LoadTopic, errors: readonly string[]): void {
-    for (const error of errors) this.#invalid(`${topic}: ${error}`);
+    return { topic: { topic: name, partitions, valueBytes }, topicId };
   }
 }
 
@@ -199,7 +150,7 @@ export function logFolders({ nodes }: ProcessCluster): string[] {
   return nodes.map(({ data }) => join(data, 'logs'));
 }
 
-type Transfer = Pick<LoadResponse, 'tally' | 'seconds' | 'cpuSeconds' | 'measured'>;
+type Transfer = Pick<WriteResult, 'tally' | 'seconds' | 'cpuSeconds'>;
 
 /** Returns the throughput and CPU cost of a transfer, with `prefix` before each figure's name. */
 function transferFigures(
@@ -208,10 +159,10 @@ function transferFigures(
   nodesCpu: number,
   prefix = '',
 ): Figures {
-  const { tally, seconds, cpuSeconds, measured = tally.records } = transfer;
+  const { tally, seconds, cpuSeconds } = transfer;
   const gigabytes = (tally.records * valueBytes) / 1e9;
   return {
-    [`${prefix}MB_per_s`]: (measured * valueBytes) / 1e6 / seconds,
+    [`${prefix}MB_per_s`]: (gigabytes * 1e3) / seconds,
     [`${prefix}cpu_s_per_GB_nodes`]: nodesCpu / gigabytes,
     [`${prefix}cpu_s_per_GB_client`]: cpuSeconds / gigabytes,
   };
@@ -239,8 +190,10 @@ export async function measureWriteAndRead(
   };
 }
 
-export function startLoadClient(): Worker<LoadRequest, LoadResponse> {
-  return startWorker(new URL('./load-worker.ts', import.meta.url));
+/** Throws unless the records read are exactly those written. */
+export function checkTally(written: Tally, read: Tally): void {
+  const mismatch = tallyMismatch(written, read);
+  if (mismatch !== undefined) throw new Error(mismatch);
 }
 
 /** CPU seconds of several processes since their start. */

@@ -1,10 +1,10 @@
 /** Measures how fast a released lock reaches the next waiter, and what held locks cost a node. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { median, percentile } from '../../client/cli/report/figures.ts';
 import { type Client, connect, type Lock } from '../../client/index.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { median, percentile } from '../harness/figures.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
 
 const heldCount = 10_000;

@@ -1,5 +1,7 @@
 /** Measures how the partition count affects peak throughput, idle CPU and memory. */
 
+import { LatencyHistogram } from '../../client/cli/load/latency-histogram.ts';
+import { intervalMs, type WriteResult } from '../../client/cli/load/write-load.ts';
 import { connect } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
@@ -79,7 +81,8 @@ export const partitionsBench: Bench = {
 
 const parity: BenchOutcome['parity'] = {
   processes: 'a producer, three nodes; 10,000 idle partitions in a cluster of their own',
-  client: 'writer API of the compiled package; defaults except the buffer limit',
+  client:
+    'sendBatch of the compiled package, with 16 records per call; defaults except the buffer limit',
   replicas: 3,
   acks: 'all',
   in_flight: '64 MiB, written and not acknowledged',
@@ -90,7 +93,7 @@ const parity: BenchOutcome['parity'] = {
     'steady state: from when the first 64 MiB are acknowledged until the last record is written',
   warm_up: 'small batches to a permanent topic, then 8 records per partition before each round',
   cpu: 'covers the whole round, including ramp-up and drain',
-  latency: 'send to ack for 1 record in 251, including queueing behind 64 MiB',
+  latency: 'send to ack for each call, including queueing behind 64 MiB',
   checked: 'every replica is read back and its record count and checksum are verified',
 };
 
@@ -99,21 +102,42 @@ const valueBytes = 1024;
 const inFlightBytes = 64 * 1024 * 1024;
 /** Unmeasured records per partition, enough that nearly every partition has a segment file. */
 const warmUpRecords = 8;
+/** Few, because a send counts as in flight until its slowest partition responds. */
+const recordsPerSend = 16;
 
 type Spread = Pick<TopicShape, 'partitions' | 'flush'>;
 
 /** Runs one round that keeps 64 MiB in flight across all partitions of a new topic. */
 async function saturate(ours: LoadCluster, spread: Spread, scale: number): Promise<Figures> {
   const partitions = Math.ceil(spread.partitions * scale);
-  const inFlight = valueBytes * Math.ceil((inFlightBytes * scale) / valueBytes);
+  const inFlight = Math.ceil((inFlightBytes * scale) / valueBytes);
   const count = Math.floor((roundBytes * scale) / valueBytes);
-  const how = { form: 'writer', isSaturated: true, inFlight, acks: 'all' } as const;
+  const load = { count, inFlightBytes: inFlight * valueBytes, recordsPerSend, isKeyed: true };
   // Hold the pages until after the warm-up, whose duration depends on the partition count.
   await using held = await HeldMemory.take(ours.cluster.directory, 3 * roundBytes * scale);
-  return await ours.withTopic({ ...spread, partitions, valueBytes }, (topic) => {
-    const request = { ...topic, kind: 'produce', count, ...how, isKeyed: true } as const;
-    return ours.produce(request, warmUpRecords * partitions, () => held.releaseGradually());
+  return await ours.withTopic({ ...spread, partitions, valueBytes }, async (topic) => {
+    const { figures, written } = await ours.produce(topic, load, warmUpRecords * partitions, () =>
+      held.releaseGradually(),
+    );
+    return {
+      ...figures,
+      MB_per_s: (steadyRate(written, inFlight) * valueBytes) / 1e6,
+      p99_ms: LatencyHistogram.merge([written.latencies]).percentiles()?.p99 ?? Number.NaN,
+    };
   });
+}
+
+/** The records per second between the first `inFlight` acknowledgements and the last `inFlight`. */
+function steadyRate({ timeline, tally, seconds }: WriteResult, inFlight: number): number {
+  const secondsUntil = (records: number): number => {
+    let remaining = records;
+    const at = timeline.findIndex((interval) => (remaining -= interval.records) <= 0);
+    const endSecond = Math.min(seconds, ((at + 1) * intervalMs) / 1_000);
+    const length = endSecond - (at * intervalMs) / 1_000;
+    return endSecond + (length * remaining) / (timeline[at]?.records ?? 1);
+  };
+  const last = tally.records - inFlight;
+  return (last - inFlight) / (secondsUntil(last) - secondsUntil(inFlight));
 }
 
 const topicCount = 10;

@@ -1,8 +1,8 @@
 /** A bare pipeline follower: verifies and appends each batch, and reports its stored count. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
+import { serveWorker } from '../../client/cli/load/worker.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
-import { serveWorker } from '../harness/worker.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
 import { dialFrames } from './bare-transport.ts';
 import type { HopRequest } from './requests.ts';

@@ -4,8 +4,8 @@
  */
 import net from 'node:net';
 import { ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
+import { serveWorker } from '../../client/cli/load/worker.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
-import { serveWorker } from '../harness/worker.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
 import { bareMethod, createServer, sendFrame, widenConnections } from './bare-transport.ts';
 import type { ConnectResponse, HopRequest } from './requests.ts';

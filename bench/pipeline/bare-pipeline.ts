@@ -4,10 +4,11 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Worker } from '../../client/cli/load/worker.ts';
 import type { BenchContext } from '../harness/bench.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
 import { warmMemory } from '../harness/page-cache.ts';
-import { startWorker, type Worker } from '../harness/worker.ts';
+import { startContender } from '../harness/worker.ts';
 import type {
   ConnectResponse,
   HopRequest,
@@ -62,14 +63,16 @@ export class BarePipeline {
     this.#directory = directory;
     this.#hops = hops;
     this.#grpcPort = grpcPort;
-    this.#producer = startWorker(new URL('./bare-producer.ts', import.meta.url));
+    this.#producer = startContender(new URL('./bare-producer.ts', import.meta.url));
   }
 
   /** Starts the four processes, which keep their files in `directory`. */
   static async start(directory: string): Promise<BarePipeline> {
-    const leader = startWorker<HopRequest, unknown>(new URL('./bare-leader.ts', import.meta.url));
+    const leader = startContender<HopRequest, unknown>(
+      new URL('./bare-leader.ts', import.meta.url),
+    );
     const followers = [0, 1].map(() =>
-      startWorker<HopRequest, unknown>(new URL('./bare-follower.ts', import.meta.url)),
+      startContender<HopRequest, unknown>(new URL('./bare-follower.ts', import.meta.url)),
     );
     const ports = (await leader.call({ kind: 'connect' })) as ConnectResponse;
     await Promise.all(

@@ -1,6 +1,6 @@
 /** The bare pipeline's producer: streams pre-built batches over grpc-js, up to `inFlightBytes`. */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
-import { serveWorker } from '../harness/worker.ts';
+import { serveWorker } from '../../client/cli/load/worker.ts';
 import { openStream } from './bare-transport.ts';
 import { BatchPool } from './batches.ts';
 import { inFlightBytes, type SendRequest, type SendResponse } from './requests.ts';

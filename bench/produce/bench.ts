@@ -81,12 +81,15 @@ function runForm(
   bytes: number,
 ): Promise<Figures> {
   const count = Math.floor((bytes * share) / valueBytes);
-  const inFlight = form === 'batch' ? inFlightBytes : 10_000;
   const warmUp = Math.floor(count / 10);
   const warmBytes = (warmUp + count) * valueBytes;
-  const load = { form, count, inFlight, acks: 'all', isKeyed: false } as const;
-  return ours.withTopic({ partitions: 1, flush: 'os', valueBytes, warmBytes }, (topic) =>
-    ours.produce({ ...topic, kind: 'produce', ...load }, warmUp),
+  const load =
+    form === 'batch'
+      ? { count, inFlightBytes }
+      : { count, inFlightBytes: 10_000 * valueBytes, recordsPerSend: 1 };
+  return ours.withTopic(
+    { partitions: 1, flush: 'os', valueBytes, warmBytes },
+    async (topic) => (await ours.produce(topic, load, warmUp)).figures,
   );
 }
 

@@ -1,9 +1,9 @@
 /** Measures how late delayed jobs reach their handler, and how fast one worker drains a backlog. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { median, percentile } from '../../client/cli/report/figures.ts';
 import { type Client, connect, type Job } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { median, percentile } from '../harness/figures.ts';
 
 const name = 'jobs';
 const partitions = 3;

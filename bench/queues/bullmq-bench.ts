@@ -8,11 +8,11 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { freePorts } from '../../broker/testing/free-ports.ts';
+import { median } from '../../client/cli/report/figures.ts';
 import { connect } from '../../client/index.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import { median } from '../harness/figures.ts';
 import { bullmqPath, bullmqVersion, requireInstalled } from '../peers/locations.ts';
 
 interface JobSystem extends AsyncDisposable {

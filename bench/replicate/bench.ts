@@ -4,6 +4,7 @@
  */
 
 import { waitForLeader } from '../../broker/testing/cluster-view.ts';
+import type { Worker } from '../../client/cli/load/worker.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
@@ -16,7 +17,7 @@ import {
   warmMemory,
 } from '../harness/page-cache.ts';
 import { type Contenders, Rounds } from '../harness/rounds.ts';
-import { startWorker, type Worker } from '../harness/worker.ts';
+import { startContender } from '../harness/worker.ts';
 import { createReplicatedTopic, logFolders } from '../load/load-cluster.ts';
 import {
   type BarePipeline,
@@ -238,5 +239,5 @@ async function measureStalled(
 }
 
 function startRawClient(): Worker<ClientRequest, ClientResponse> {
-  return startWorker(new URL('./raw-client.ts', import.meta.url));
+  return startContender(new URL('./raw-client.ts', import.meta.url));
 }

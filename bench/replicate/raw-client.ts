@@ -4,6 +4,7 @@
  */
 
 import { until } from '../../broker/testing/cluster-view.ts';
+import { serveWorker } from '../../client/cli/load/worker.ts';
 import { type FetchResponse, fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import {
   type ProduceResponse,
@@ -16,7 +17,6 @@ import { nextBatch } from '../../proto/records/batch-header.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
-import { serveWorker } from '../harness/worker.ts';
 import { BatchPool } from '../pipeline/batches.ts';
 import { inFlightBytes } from '../pipeline/requests.ts';
 

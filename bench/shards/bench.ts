@@ -6,18 +6,12 @@ import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { maxRoundBytes, pageCacheNote, warmMemory } from '../harness/page-cache.ts';
 import { Rounds } from '../harness/rounds.ts';
-import { measureWriteAndRead, startLoadClient, warmUpLoad } from '../load/load-cluster.ts';
-import type { LoadTopic } from '../load/requests.ts';
+import { LoadClient, type LoadTopic } from '../load/load-client.ts';
+import { measureWriteAndRead, warmUpLoad } from '../load/load-cluster.ts';
 
 const partitions = 8;
 const valueBytes = 1024;
-const load = {
-  kind: 'produce',
-  form: 'batch',
-  acks: 'all',
-  isKeyed: true,
-  inFlight: 16 * 1024 * 1024,
-} as const;
+const load = { isKeyed: true, inFlightBytes: 16 * 1024 * 1024 };
 
 export const shardsBench: Bench = {
   name: 'shards',
@@ -41,39 +35,34 @@ async function measure(context: BenchContext, rounds: Rounds, shards: number): P
     cluster.supervisor(1),
     ...brokers.map(({ nodeId: node }) => ({ pid: cluster.pidOf(node) })),
   ];
-  const worker = startLoadClient();
+  await using loader = new LoadClient(cluster.brokers);
   let topics = 0;
   const createTopic = async (): Promise<LoadTopic> => {
     const name = `load-${topics++}`;
     await client.admin.createTopic({ name, partitions, config: { flush: 'os' } });
-    return { brokers: cluster.brokers, topic: name, valueBytes };
+    return { topic: name, partitions, valueBytes };
   };
   const round = async (): Promise<Figures> => {
     const topic = await createTopic();
     const count = Math.floor((maxRoundBytes * context.scale) / valueBytes);
     await warmMemory(directory, count * valueBytes);
     const figures = await measureWriteAndRead(processes, valueBytes, {
-      write: () => worker.call({ ...topic, ...load, count }),
-      read: () => worker.call({ ...topic, kind: 'consume', group: topic.topic, count }),
+      write: () => loader.produce(topic, { ...load, count }),
+      read: () => loader.consume(topic, count),
     });
     await client.admin.deleteTopic(topic.topic);
     return figures;
   };
-  try {
-    // This topic stays, so that V8 keeps its optimized code between rounds.
-    const { bytes, batchBytes } = warmUpLoad(context);
-    await worker.call({
-      ...(await createTopic()),
-      ...load,
-      batchBytes,
-      count: Math.floor(bytes / valueBytes),
-    });
-    const contenders = { [`shards_${shards}`]: round };
-    await rounds.warmUp(context.isQuick ? 2 : 5, contenders);
-    await rounds.measure(context.isQuick ? 3 : 9, contenders);
-  } finally {
-    await worker.close();
-  }
+  // This topic stays, so that V8 keeps its optimized code between rounds.
+  const { bytes, batchBytes } = warmUpLoad(context);
+  await loader.produce(await createTopic(), {
+    ...load,
+    batchBytes,
+    count: Math.floor(bytes / valueBytes),
+  });
+  const contenders = { [`shards_${shards}`]: round };
+  await rounds.warmUp(context.isQuick ? 2 : 5, contenders);
+  await rounds.measure(context.isQuick ? 3 : 9, contenders);
 }
 
 const parity: BenchOutcome['parity'] = {

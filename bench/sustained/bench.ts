@@ -6,6 +6,7 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import type { Tally } from '../../client/cli/load/records.ts';
 import { connect } from '../../client/index.ts';
 import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext, BenchOutcome, Parity } from '../harness/bench.ts';
@@ -16,8 +17,7 @@ import {
   driverNote,
   driverValueBytes,
 } from '../load/driver.ts';
-import { createReplicatedTopic, logFolders } from '../load/load-cluster.ts';
-import { checkTally, type Tally } from '../load/values.ts';
+import { checkTally, createReplicatedTopic, logFolders } from '../load/load-cluster.ts';
 import { driverProgram, requireInstalled } from '../peers/locations.ts';
 import { presentTimeline, Timeline } from './timeline.ts';
 

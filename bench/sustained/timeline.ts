@@ -1,8 +1,10 @@
 /** Samples a cluster once a second, and plots the result. */
+
+import type { Chart, Series } from '../../client/cli/report/chart.ts';
+import { formatFigure } from '../../client/cli/report/figures.ts';
 import type { ProcessNode } from '../../test/support/process-cluster.ts';
 import type { BenchContext, BenchOutcome, Presentation } from '../harness/bench.ts';
-import { colors, linePanel } from '../harness/chart.ts';
-import { formatFigure, formatFigures } from '../harness/figures.ts';
+import { formatFigures } from '../harness/figures.ts';
 import { diskMegabytes, diskReadMegabytes, rssAnonMegabytes } from '../harness/machine.ts';
 import type { DriverResult } from '../load/driver.ts';
 
@@ -67,21 +69,27 @@ export class Timeline {
 export function presentTimeline({ figures, samples }: BenchOutcome): Presentation {
   const seconds = samples['second'] ?? [];
   const show = (key: string): string => formatFigure(figures[key]);
-  const line = (series: string, label: string, color = colors.blue) => ({
+  const line = (name: string, label: string): Series => ({
     label,
-    color,
-    values: samples[series] ?? [],
+    points: (samples[name] ?? []).map((value, at) => [seconds[at] ?? 0, value]),
+  });
+  const chart = (title: string, ...series: Series[]): Chart => ({
+    kind: 'lines',
+    title,
+    xUnit: ' s',
+    series,
   });
   return {
-    panels: [
-      linePanel('Throughput (MB/s)', seconds, [
-        line('disk_read_MB_per_s', 'backlog, from disk', colors.grey),
-        line('consume_MB_per_s', 'following consumer', colors.orange),
+    charts: [
+      chart(
+        'Throughput (MB/s)',
         line('produce_MB_per_s', 'producer'),
-      ]),
-      linePanel('Write latency (ms)', seconds, [line('p99_ms', 'p99 of each second')]),
-      linePanel('Memory (MB)', seconds, [line('rss_MB', 'largest node')]),
-      linePanel('Disk space (MB)', seconds, [line('disk_MB', 'largest node')]),
+        line('consume_MB_per_s', 'following consumer'),
+        line('disk_read_MB_per_s', 'backlog, from disk'),
+      ),
+      chart('Write latency (ms)', line('p99_ms', 'p99 of each second')),
+      chart('Memory (MB)', line('rss_MB', 'largest node')),
+      chart('Disk space (MB)', line('disk_MB', 'largest node')),
     ],
     summary: [
       `At full load, with retention deleting and a consumer following, Highwater wrote ${show('first_minute_MB_per_s')} MB/s in the first minute`,

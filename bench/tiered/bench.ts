@@ -2,6 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { openTieredLog } from '../../broker/backup/archived-log.ts';
 import { until } from '../../broker/testing/cluster-view.ts';
+import type { Tally } from '../../client/cli/load/records.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
@@ -9,9 +10,8 @@ import { Seaweed, s3Credentials, seaweedMissing } from '../../test/support/seawe
 import type { Bench, BenchOutcome } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { Rounds } from '../harness/rounds.ts';
-import { cpuSecondsOfAll, LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
-import type { LoadTopic } from '../load/requests.ts';
-import { checkTally, type Tally } from '../load/values.ts';
+import type { LoadTopic } from '../load/load-client.ts';
+import { checkTally, cpuSecondsOfAll, LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
 
 const valueBytes = 1024;
 const MiB = 1024 * 1024;
@@ -85,17 +85,8 @@ async function produce(ours: LoadCluster, topic: LoadTopic, count: number, isTie
     'segment.bytes': 32 * MiB,
   });
   const cpuBefore = cpuSecondsOfAll(ours.cluster.nodes);
-  const { tally, seconds, cpuSeconds } = await ours.producer.call({
-    ...topic,
-    kind: 'produce',
-    form: 'batch',
-    count,
-    inFlight: 16 * MiB,
-    acks: 'all',
-    isKeyed: false,
-  });
-  if (tally.records !== count)
-    throw new Error(`${tally.records} of ${count} records were acknowledged`);
+  const load = { count, inFlightBytes: 16 * MiB };
+  const { tally, seconds, cpuSeconds } = await ours.producer.produce(topic, load);
   if (isTiered) await untilAtEnd(ours, topic, 'uploadedEnd');
   const cpu = cpuSecondsOfAll(ours.cluster.nodes) - cpuBefore + cpuSeconds;
   const bytes = count * valueBytes;
@@ -108,12 +99,7 @@ async function produce(ours: LoadCluster, topic: LoadTopic, count: number, isTie
 async function consume(ours: LoadCluster, topic: LoadTopic, written: Tally): Promise<Figures> {
   await ours.client.admin.alterTopic(topic.topic, { 'local.retention.ms': 1 });
   await untilAtEnd(ours, topic, 'localStart');
-  const { tally, seconds } = await ours.consumer.call({
-    ...topic,
-    kind: 'consume',
-    group: topic.topic,
-    count: written.records,
-  });
+  const { tally, seconds } = await ours.consumer.consume(topic, written.records);
   checkTally(written, tally);
   return { consume_MB_per_s: (tally.records * valueBytes) / 1e6 / seconds };
 }

@@ -4,6 +4,7 @@ import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { BatchInspector } from '../../broker/storage/compression/batch-inspector.ts';
 import { type InspectionJob, inspectBatch } from '../../broker/storage/compression/inspection.ts';
 import { InspectionThreads } from '../../broker/storage/compression/node/inspection-threads.ts';
+import { median } from '../../client/cli/report/figures.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { BatchBuilder, unsequenced } from '../../proto/records/batch-builder.ts';
@@ -16,7 +17,6 @@ import {
 } from '../../proto/records/compression-id.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { Bench } from '../harness/bench.ts';
-import { median } from '../harness/figures.ts';
 
 const recordsPerBatch = 500;
 

@@ -1,12 +1,13 @@
 /** Measures send latency while a node that hosts 10,000 replicas fails and rejoins. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { runOpenLoop, sharedNow } from '../../client/cli/load/open-loop.ts';
+import { fingerprintOf, RecordRing, type Tally } from '../../client/cli/load/records.ts';
+import { median } from '../../client/cli/report/figures.ts';
 import type { Client, Producer, ProducerRecord } from '../../client/index.ts';
 import type { ProcessNode } from '../../test/support/process-cluster.ts';
 import type { Bench, BenchContext } from '../harness/bench.ts';
-import { median } from '../harness/figures.ts';
+import { type LoadTopic, recordShape } from '../load/load-client.ts';
 import { createReplicatedTopic, LoadCluster } from '../load/load-cluster.ts';
-import type { LoadTopic } from '../load/requests.ts';
-import { type Tally, ValueRing } from '../load/values.ts';
 
 const partitions = 10_000;
 const valueBytes = 100;
@@ -61,9 +62,9 @@ export const wideFailoverBench: Bench = {
 async function trial(context: BenchContext, name: string, fault: Fault) {
   await using ours = await LoadCluster.start(await context.freshDirectory(name), context.invalid);
   const { cluster, client } = ours;
-  const topic = { brokers: cluster.brokers, topic: 'wide', valueBytes };
+  const topic = { topic: 'wide', partitions, valueBytes };
   await createReplicatedTopic(client, { name: topic.topic, partitions });
-  const writer = new ScatteredWriter(client, topic, partitions);
+  const writer = new ScatteredWriter(client, topic);
   await writer.start();
   await sleep(phaseMs);
   const before = await client.admin.describeCluster();
@@ -107,27 +108,28 @@ const parity = {
 /** Writes once to every partition, then to a random partition at a fixed interval. */
 class ScatteredWriter {
   failed = 0;
-  readonly #topic: string;
-  readonly #partitions: number;
-  readonly #ring: ValueRing;
+  readonly #ring: RecordRing;
   readonly #producer: Producer;
-  #timer: NodeJS.Timeout | undefined;
-  #sent = 0;
+  readonly #stopped = new AbortController();
+  readonly #sent = { records: 0, sum: 0 };
   /** Latencies of the sends since the last `takeSlowestMs` call. */
   readonly #times: Promise<number>[] = [];
 
-  constructor(client: Client, { topic, valueBytes }: LoadTopic, partitions: number) {
-    this.#topic = topic;
-    this.#partitions = partitions;
-    this.#ring = new ValueRing(valueBytes);
+  constructor(client: Client, { topic }: LoadTopic) {
+    this.#ring = new RecordRing(topic, recordShape(valueBytes));
     this.#producer = client.producer();
   }
 
   async start(): Promise<void> {
-    const all = Array.from({ length: this.#partitions }, (_, partition) => this.#next(partition));
+    const all = Array.from({ length: partitions }, (_, partition) => this.#next(partition));
     await this.#producer.sendBatch(all);
-    // Unreferenced so that the process can exit if a trial throws before `stop`.
-    this.#timer = setInterval(() => this.#times.push(this.#timeOfSend()), everyMs).unref();
+    void runOpenLoop({
+      count: Number.POSITIVE_INFINITY,
+      recordsPerSecond: 1_000 / everyMs,
+      startMs: sharedNow(),
+      signal: this.#stopped.signal,
+      send: (dueTimes) => this.#times.push(...dueTimes.map((dueMs) => this.#timeOfSend(dueMs))),
+    });
   }
 
   /** Waits for the sends made since the last call and returns the highest latency. */
@@ -137,19 +139,21 @@ class ScatteredWriter {
 
   /** Stops writing and returns the tally of all records sent. */
   async stop(): Promise<Tally> {
-    clearInterval(this.#timer);
+    this.#stopped.abort();
     await this.#producer.close();
-    return this.#ring.tally(this.#sent);
+    return this.#sent;
   }
 
-  async #timeOfSend(): Promise<number> {
-    const record = this.#next(Math.floor(Math.random() * this.#partitions));
-    const sentMs = performance.now();
+  async #timeOfSend(dueMs: number): Promise<number> {
+    const record = this.#next(Math.floor(Math.random() * partitions));
     await this.#producer.send(record).catch(() => this.failed++);
-    return performance.now() - sentMs;
+    return sharedNow() - dueMs;
   }
 
   #next(partition: number): ProducerRecord {
-    return { topic: this.#topic, partition, value: this.#ring.at(this.#sent++) };
+    const record = this.#ring.next();
+    this.#sent.records++;
+    this.#sent.sum += fingerprintOf(record.value);
+    return { ...record, partition };
   }
 }

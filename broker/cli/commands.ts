@@ -15,6 +15,16 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('../demo/demo-command.ts')).demoCommand,
   },
   {
+    name: 'bench',
+    summary: 'Measure the throughput and latency of each acks level.',
+    load: async () => (await import('../bench/bench-command.ts')).benchCommand,
+  },
+  {
+    name: 'bench compare',
+    summary: 'Show two saved results of "bench --json" together.',
+    load: async () => (await import('../bench/compare-command.ts')).benchCompareCommand,
+  },
+  {
     name: 'server',
     summary: 'Run one node of a cluster.',
     load: async () => (await compileEagerly(() => import('./server-command.ts'))).serverCommand,
@@ -353,21 +363,6 @@ export const commands: readonly LazyCommand[] = [
     name: 'storage verify',
     summary: 'Check a bucket for missing and corrupt objects.',
     load: async () => (await import('./backup-commands.ts')).storageVerifyCommand,
-  },
-  {
-    name: 'bench produce',
-    summary: 'Measure produce throughput and latency with random records.',
-    load: async () => (await import('../../client/cli/commands/bench.ts')).benchProduceCommand,
-  },
-  {
-    name: 'bench consume',
-    summary: 'Measure consume throughput from the start of a topic.',
-    load: async () => (await import('../../client/cli/commands/bench.ts')).benchConsumeCommand,
-  },
-  {
-    name: 'bench latency',
-    summary: 'Measure produce latency percentiles at a fixed rate.',
-    load: async () => (await import('../../client/cli/commands/bench.ts')).benchLatencyCommand,
   },
   {
     name: 'profile set',

@@ -88,9 +88,3 @@ export class Recording {
     this.plots.push({ kind: 'bars', title, unit, bars });
   }
 }
-
-/** The nearest-rank quantile, or NaN for an empty sample. */
-export function quantile(values: readonly number[], share: number): number {
-  const sorted = values.toSorted((a, b) => a - b);
-  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? Number.NaN;
-}

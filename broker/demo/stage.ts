@@ -5,7 +5,11 @@
 
 import { ProcessControl } from '../testing/dev/cluster-control.ts';
 import { startConsoleProxy } from '../testing/dev/console-proxy.ts';
-import { ProcessCluster, type ProcessClusterOptions } from '../testing/process-cluster.ts';
+import {
+  ProcessCluster,
+  type ProcessClusterOptions,
+  withoutSettings,
+} from '../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
 import { followJournal, formatEvent, parseElection } from './journal.ts';
 import { LessonCluster } from './lesson-cluster.ts';
@@ -41,7 +45,7 @@ export class Stage implements AsyncDisposable {
     this.story = options.story;
     this.claims = options.claims;
     this.recording = options.recording;
-    this.#environment = nodeEnvironment(options.environment);
+    this.#environment = withoutSettings(options.environment);
   }
 
   /** Starts a cluster with a web console, and narrates its events. */
@@ -90,11 +94,4 @@ export class Stage implements AsyncDisposable {
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
   }
-}
-
-/** Drops HIGHWATER_* variables, because the user's settings would change the lesson. */
-function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
-  return Object.fromEntries(
-    Object.entries(environment).filter(([name]) => !name.startsWith('HIGHWATER_')),
-  );
 }

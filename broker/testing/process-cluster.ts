@@ -178,3 +178,10 @@ function serverSettings(plan: NodePlan, directory: string, quorum: string): [str
 function loopback(port: number): string {
   return `127.0.0.1:${port}`;
 }
+
+/** Drops the HIGHWATER_* variables, for nodes that the user's own settings must not affect. */
+export function withoutSettings(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  return Object.fromEntries(
+    Object.entries(environment).filter(([name]) => !name.startsWith('HIGHWATER_')),
+  );
+}

@@ -1,7 +1,8 @@
 /**
- * A load generator that sends a record every few milliseconds, regardless of failures. It records
+ * An open-loop load that goes on through failures, for lessons and fault tests. It records
  * each outcome and the longest gap between acknowledgements.
  */
+import { runOpenLoop, sharedNow } from '../../client/cli/load/open-loop.ts';
 import type { Acks, Client, Producer, ProducerOptions } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { History } from './history.ts';
@@ -25,18 +26,23 @@ export class SteadyWriter {
   readonly failures = new Map<string, number>();
   readonly #options: SteadyWriterOptions;
   readonly #producer: Producer;
-  readonly #timer: NodeJS.Timeout;
+  readonly #stopped = new AbortController();
   #acknowledged = 0;
   #lastAckAt = performance.now();
   #longestGapMs = 0;
-  #isStopped = false;
 
   constructor(client: Client, options: SteadyWriterOptions) {
     this.#options = options;
     // Only `stop` waits for pending sends. A caller that closes the client first is tearing down.
     this.#producer = client.producer({ closeTimeoutMs: 1, ...options.producer });
-    // The timer must not keep the process alive if the caller fails before calling `stop`.
-    this.#timer = setInterval(() => this.#send(), options.everyMs ?? 2).unref();
+    const { everyMs = 2 } = options;
+    void runOpenLoop({
+      count: Number.POSITIVE_INFINITY,
+      recordsPerSecond: 1_000 / everyMs,
+      startMs: sharedNow() + everyMs,
+      signal: this.#stopped.signal,
+      send: (dueTimes) => dueTimes.forEach((dueMs) => this.#send(dueMs)),
+    });
   }
 
   get acknowledged(): number {
@@ -63,7 +69,7 @@ export class SteadyWriter {
     const goal = this.#acknowledged + count;
     const deadline = performance.now() + timeoutMs;
     while (this.#acknowledged < goal) {
-      if (this.#isStopped)
+      if (this.#stopped.signal.aborted)
         throw new HighwaterError(
           'CLOSED',
           'the writer was stopped while waiting for acknowledgements',
@@ -79,16 +85,14 @@ export class SteadyWriter {
 
   /** Stops sending and waits for every pending send to settle. */
   async stop(): Promise<void> {
-    clearInterval(this.#timer);
-    this.#isStopped = true;
+    this.#stopped.abort();
     await this.#producer.flush({ signal: AbortSignal.timeout(stopTimeoutMs) });
     await this.#producer.close({ timeoutMs: stopTimeoutMs });
   }
 
-  #send(): void {
+  #send(dueMs: number): void {
     const { topic, partition = 0, acks = 'all', valueBytes = 100 } = this.#options;
     const value = this.history.next(filler(valueBytes));
-    const sentAt = performance.now();
     this.#producer.send({ topic, partition, value }, { acks }).then(
       (receipt) => {
         this.history.acknowledged(value, receipt.offset);
@@ -96,7 +100,7 @@ export class SteadyWriter {
         const now = performance.now();
         this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#lastAckAt);
         this.#lastAckAt = now;
-        this.#options.onAcknowledged?.(now - sentAt);
+        this.#options.onAcknowledged?.(sharedNow() - dueMs);
       },
       (caught: unknown) => {
         const { code, outcome } = HighwaterError.from(caught);

@@ -143,13 +143,17 @@ export function choiceOption<Choice extends string>(
   choices: readonly Choice[],
 ): Choice | undefined {
   const text = context.option(name);
-  if (text === undefined) return undefined;
+  return text === undefined ? undefined : parseChoice(text, `--${name}`, choices);
+}
+
+export function parseChoice<Choice extends string>(
+  text: string,
+  label: string,
+  choices: readonly Choice[],
+): Choice {
   const found = choices.find((choice) => choice === text);
-  if (found === undefined)
-    throw new UsageError(
-      `--${name} ${JSON.stringify(text)}: expected one of ${choices.join(', ')}`,
-    );
-  return found;
+  if (found !== undefined) return found;
+  throw new UsageError(`${label} ${JSON.stringify(text)}: expected one of ${choices.join(', ')}`);
 }
 
 /** Parses the first positional argument as a node ID. */

@@ -70,25 +70,44 @@ export const clusterOptions: readonly CommandOption[] = [
 /** Longer than a controller failover, so that an ordinary failover causes no warning. */
 const quorumCheckDelayMs = 4_000;
 
-/** Connects a client, calls `run` with it, and always closes it afterwards. */
-export async function withClient<Result>(
-  context: CommandContext,
-  run: (client: Client) => Promise<Result>,
-  requirements?: { readonly needsMetadata: boolean },
-): Promise<Result> {
+/** The plain values of `ConnectOptions` that the command line, environment and profile select. */
+export type CliConnectOptions = CredentialOptions & {
+  readonly brokers: readonly string[];
+  readonly clientId: string;
+  readonly connectTimeoutMs: number;
+  readonly tls?: ClientTls;
+};
+
+/** Whether the user has named a cluster, rather than relying on the default address. */
+export function hasBrokers(context: CommandContext): boolean {
+  return (context.option('brokers') ?? applyProfile(context)['HIGHWATER_BROKERS']) !== undefined;
+}
+
+/** Reads the options in `clusterOptions`. It may prompt for a password. */
+export async function connectOptions(context: CommandContext): Promise<CliConnectOptions> {
   const environment = applyProfile(context);
   const brokers = parseBrokers(
     context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? '127.0.0.1:9092',
   );
   const tls = loadTls({ ...context, environment });
   const timeout = toBaseUnit(context.option('timeout') ?? '5s', 'ms', '--timeout');
-  const options = {
+  return {
     brokers,
-    signal: context.signal,
     clientId: 'highwater-cli',
     connectTimeoutMs: parseInteger(timeout, '--timeout', 1),
     ...(await loadCredentials({ ...context, environment })),
+    ...(tls && { tls }),
   };
+}
+
+/** Connects a client, calls `run` with it, and always closes it afterwards. */
+export async function withClient<Result>(
+  context: CommandContext,
+  run: (client: Client) => Promise<Result>,
+  requirements?: { readonly needsMetadata: boolean },
+): Promise<Result> {
+  const { tls, ...plain } = await connectOptions(context);
+  const options = { ...plain, signal: context.signal };
   const real = { ...options, logger: warningLogger(context), ...(tls && { tls }) };
   const client = await (context.runtime === undefined
     ? openClient(await createClientRuntime(real), real, requirements)
@@ -109,14 +128,14 @@ export async function withClient<Result>(
   }
 }
 
-export function parseBrokers(list: string): string[] {
+export function parseBrokers(list: string, label = '--brokers'): string[] {
   const brokers = list
     .split(',')
     .map((address) => address.trim())
     .filter((address) => address !== '');
   const invalid = brokers.find((address) => !isHostPort(address));
   if (invalid !== undefined || brokers.length === 0)
-    throw new UsageError(`--brokers ${JSON.stringify(invalid ?? list)}: expected host:port`);
+    throw new UsageError(`${label} ${JSON.stringify(invalid ?? list)}: expected host:port`);
   return brokers;
 }
 
@@ -179,25 +198,23 @@ function loadTls(context: CommandContext): ClientTls | undefined {
     );
   const cert = context.option('tls-cert') ?? variable('HIGHWATER_CLIENT_TLS_CERT');
   const key = context.option('tls-key') ?? variable('HIGHWATER_CLIENT_TLS_KEY');
-  if ((cert === undefined) !== (key === undefined))
-    throw new UsageError('--tls-cert and --tls-key must be used together');
-  if (ca === undefined && cert === undefined) return undefined;
-  return {
-    ...(ca === undefined ? {} : { ca: readPem('tls-ca', ca) }),
-    ...(cert === undefined || key === undefined ? {} : loadClientCertificate(cert, key)),
-  };
+  return readTlsFiles({ ca, cert, key }, 'tls');
 }
 
-function loadClientCertificate(
-  certificatePath: string,
-  keyPath: string,
-): Pick<ClientTls, 'cert' | 'key'> {
-  const cert = readPem('tls-cert', certificatePath);
-  const key = readPem('tls-key', keyPath);
-  if (isMatchingKey(key, cert)) return { cert, key };
-  throw new UsageError(
-    '--tls-cert and --tls-key: expected a PEM certificate and its matching private key',
-  );
+/** Reads the files of the options `--PREFIX-ca`, `-cert` and `-key`. Undefined if none is set. */
+export function readTlsFiles(
+  paths: Readonly<Record<'ca' | 'cert' | 'key', string | undefined>>,
+  prefix: string,
+): ClientTls | undefined {
+  const pair = `--${prefix}-cert and --${prefix}-key`;
+  if ((paths.cert === undefined) !== (paths.key === undefined))
+    throw new UsageError(`${pair} must be used together`);
+  const authority = paths.ca === undefined ? undefined : { ca: readPem(`${prefix}-ca`, paths.ca) };
+  if (paths.cert === undefined || paths.key === undefined) return authority;
+  const cert = readPem(`${prefix}-cert`, paths.cert);
+  const key = readPem(`${prefix}-key`, paths.key);
+  if (isMatchingKey(key, cert)) return { ...authority, cert, key };
+  throw new UsageError(`${pair}: expected a PEM certificate and its matching private key`);
 }
 
 function isMatchingKey(key: Buffer, cert: Buffer): boolean {

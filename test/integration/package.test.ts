@@ -160,6 +160,21 @@ describe('the installed package', () => {
     expect(consumed.code).toBe(0);
   });
 
+  it('benchmarks a cluster of its own without /proc, and leaves only the report', async () => {
+    const empty = mkdtempSync(join(deployed, 'bench-'));
+    const program = join(folder, 'node_modules/highwater/dist/broker/cli/highwater.cjs');
+    const bench = `TMPDIR=$PWD '${process.execPath}' '${program}' bench --own-cluster --quick --acks all --report r.html`;
+    const hideProc = ['--user', '--map-root-user', '--mount', 'sh', '-c'];
+    // Only Linux has /proc, and not every container may hide it.
+    const canHide = (await run('unshare', [...hideProc, 'mount -t tmpfs none /proc'])).code === 0;
+    const { code, out, err } = await (canHide
+      ? run('unshare', [...hideProc, `mount -t tmpfs none /proc && ${bench}`], empty)
+      : run('sh', ['-c', bench], empty));
+    expect(code, err).toBe(0);
+    expect(out).toMatch(/^acks=all, not flushed +[\d,]+ /m);
+    expect(readdirSync(empty)).toEqual(['r.html']);
+  });
+
   it('can be required from CommonJS', async () => {
     const program = `const { connect, HighwaterError } = require('highwater');
     const { startCluster } = require('highwater/testing');

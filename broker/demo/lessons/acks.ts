@@ -1,12 +1,13 @@
 /**
  * Runs the same load at all four acks levels through a leader crash, to compare latency and loss.
  */
+
+import { percentile } from '../../../client/cli/report/figures.ts';
 import type { Acks } from '../../../client/index.ts';
 import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
 import { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { quantile } from '../recording.ts';
 import type { Stage } from '../stage.ts';
 
 const levels = ['none', 'leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];
@@ -87,15 +88,15 @@ async function checkClaims(
     story.observe(`${acks}: ${missing} of ${writer.acknowledged} acknowledged records were lost.`);
   }
   const p50 = (acks: Acks): number =>
-    quantile(loads.find((level) => level.acks === acks)?.latencies ?? [], 0.5);
-  for (const [share, name] of [
-    [0.5, 'Median'],
-    [0.99, '99th percentile'],
+    percentile(loads.find((level) => level.acks === acks)?.latencies ?? [], 50);
+  for (const [percent, name] of [
+    [50, 'Median'],
+    [99, '99th percentile'],
   ] as const) {
     recording.bars(
       `${name} acknowledgement latency`,
       'ms',
-      loads.map(({ acks, latencies }) => ({ label: acks, value: quantile(latencies, share) })),
+      loads.map(({ acks, latencies }) => ({ label: acks, value: percentile(latencies, percent) })),
     );
   }
   recording.bars(
@@ -115,6 +116,6 @@ async function checkClaims(
 }
 
 function formatLatencies(latencies: readonly number[]): string {
-  const text = (share: number): string => quantile(latencies, share).toFixed(1);
-  return `latency p50 ${text(0.5)} ms, p99 ${text(0.99)} ms`;
+  const text = (percent: number): string => percentile(latencies, percent).toFixed(1);
+  return `latency p50 ${text(50)} ms, p99 ${text(99)} ms`;
 }

@@ -3,13 +3,14 @@
  * replicas serve more than one. It then measures how stale each replica is, with and without a slow
  * follower.
  */
+
+import { percentile } from '../../../client/cli/report/figures.ts';
 import { type Client, Session } from '../../../client/index.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import { clientNodeId } from '../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { quantile } from '../recording.ts';
 import type { Stage } from '../stage.ts';
 
 const bytesPerSecond = 500_000;
@@ -123,7 +124,7 @@ async function measureStaleness(
     meter.take();
     await new Promise((resolve) => setTimeout(resolve, ms));
     const ages = meter.take();
-    return (node) => quantile(ages.get(node) ?? [], 0.5);
+    return (node) => percentile(ages.get(node) ?? [], 50);
   };
   const report = (age: (node: number) => number): void => {
     for (const node of [leader, other, slow])

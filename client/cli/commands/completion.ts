@@ -68,10 +68,13 @@ function buildRules(commands: readonly NamedCommand[]): CompletionRule[] {
     const members = commands.filter(
       (command) => isSubcommand(command) && firstWord(command) === group,
     );
-    rules.push({
-      after: group,
-      choices: members.map(({ name, summary }) => choice(name.slice(group.length + 1), summary)),
-    });
+    const subcommands = members.map(({ name, summary }) =>
+      choice(name.slice(group.length + 1), summary),
+    );
+    // A group such as `bench` is also a command, whose options follow the same word.
+    const own = rules.findIndex(({ after }) => after === group);
+    const options = own < 0 ? [] : (rules.splice(own, 1)[0]?.choices ?? []);
+    rules.push({ after: group, choices: [...subcommands, ...options] });
   }
   const first = commands.map((command) =>
     choice(
@@ -144,7 +147,7 @@ function zshScript(rules: readonly CompletionRule[]): string {
 }
 
 /**
- * Matches words by position: fish's own subcommand test confuses `bench consume` with `consume`.
+ * Matches words by position: fish's own subcommand test confuses `group list` with `topic list`.
  */
 function fishScript(rules: readonly CompletionRule[]): string {
   const lines = rules.flatMap(({ after, choices }) =>

@@ -1,49 +1,48 @@
-/** An HdrHistogram of latencies from 1 µs to 1 minute, with three significant figures. */
-import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
+/** Counts latencies from 1 µs to three minutes in buckets that are 1% wide. */
 
-export interface LatencySummary {
+/** In milliseconds. */
+export interface Percentiles {
+  /** The number of latencies that they are taken from. */
   readonly count: number;
   readonly p50: number;
+  readonly p90: number;
   readonly p99: number;
   readonly p999: number;
   readonly max: number;
 }
 
-const maxMicroseconds = 60_000_000;
+const growth = 1.01;
+const logGrowth = Math.log(growth);
+const bucketCount = 1_920;
 
 export class LatencyHistogram {
-  readonly #histogram: RecordableHistogram = createHistogram({
-    lowest: 1,
-    highest: maxMicroseconds,
-    figures: 3,
-  });
+  /** Can be sent to another process, and passed to `merge` there. */
+  readonly counts = new Float64Array(bucketCount);
+
+  static merge(parts: readonly Float64Array[]): LatencyHistogram {
+    const merged = new LatencyHistogram();
+    for (const part of parts) part.forEach((count, bucket) => merged.#add(bucket, count));
+    return merged;
+  }
 
   record(ms: number): void {
-    this.#histogram.record(Math.min(maxMicroseconds, Math.max(1, Math.round(ms * 1000))));
+    const bucket = Math.round(Math.log(Math.max(1, ms * 1_000)) / logGrowth);
+    this.#add(Math.min(bucket, bucketCount - 1), 1);
   }
 
-  /** Returns the percentiles in milliseconds. */
-  summary(): LatencySummary {
-    const histogram = this.#histogram;
-    const percentileMs = (percent: number): number => histogram.percentile(percent) / 1000;
-    return {
-      count: histogram.count,
-      p50: percentileMs(50),
-      p99: percentileMs(99),
-      p999: percentileMs(99.9),
-      max: histogram.max / 1000,
+  /** Returns undefined if nothing was recorded. */
+  percentiles(): Percentiles | undefined {
+    const total = this.counts.reduce((sum, count) => sum + count, 0);
+    if (total === 0) return undefined;
+    const at = (share: number): number => {
+      let remaining = Math.ceil(share * total);
+      const bucket = this.counts.findIndex((count) => (remaining -= count) <= 0);
+      return Number((growth ** bucket / 1_000).toPrecision(3));
     };
+    return { count: total, p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max: at(1) };
   }
-}
 
-const monotonicOriginMs = monotonicMs() - performance.now();
-
-/** Monotonic time in milliseconds that is comparable between processes on one machine. */
-export function sharedNow(): number {
-  return monotonicOriginMs + performance.now();
-}
-
-function monotonicMs(): number {
-  const [seconds, nanoseconds] = process.hrtime();
-  return seconds * 1e3 + nanoseconds / 1e6;
+  #add(bucket: number, count: number): void {
+    this.counts[bucket] = (this.counts[bucket] ?? 0) + count;
+  }
 }

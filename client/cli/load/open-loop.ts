@@ -1,47 +1,49 @@
 /**
- * An open-loop load generator. Latency is measured from each record's scheduled send time, even if
- * it was sent late, which avoids coordinated omission.
+ * Sends records on a fixed schedule, whether or not earlier ones have been acknowledged. A record's
+ * latency counts from when it was due, even if it was sent late, so that a stall cannot hide.
  */
-import { sharedNow } from './latency-histogram.ts';
 
 export interface OpenLoop {
   readonly count: number;
   readonly recordsPerSecond: number;
+  /** When the first record is due, in `sharedNow` time. */
+  readonly startMs: number;
   /** Stops further sends. */
-  readonly signal?: AbortSignal;
-  /** Sends one record and calls `onSettled` when done. `dueMs` is in `sharedNow` time. */
-  readonly send: (index: number, dueMs: number, onSettled: () => void) => void;
+  readonly signal: AbortSignal;
+  /** Holds back the schedule while it is true. Delayed records keep their due times. */
+  isBacklogged?(): boolean;
+  /** Sends one record for each of the times from which latency counts. */
+  send(dueTimes: readonly number[]): void;
 }
 
-const tickMs = 1;
-const startDelayMs = 50;
-/** A generator that is behind schedule yields after this many sends, to let responses through. */
-const maxSendsPerTick = 1000;
+/** Timers fire up to this late on an idle machine. That delay is the generator's, and is not counted. */
+const timerSlackMs = 2;
+/** A generator that is behind schedule yields after this many records, to let responses through. */
+const maxRecordsPerTick = 1_000;
 
-/** Resolves once every record that was sent has succeeded or failed. */
-export function runOpenLoop(loop: OpenLoop): Promise<void> {
-  const { count, recordsPerSecond, signal, send } = loop;
-  const intervalMs = 1000 / recordsPerSecond;
-  const startMs = sharedNow() + startDelayMs;
-  let sent = 0;
-  let settled = 0;
-  return new Promise((resolve) => {
-    const isDoneSending = (): boolean => sent === count || signal?.aborted === true;
-    const endIfDone = (): void => {
-      if (isDoneSending() && settled === sent) resolve();
-    };
-    const settle = (): void => {
-      settled++;
-      endIfDone();
-    };
-    const tick = (): void => {
-      const due = Math.min(count, Math.floor((sharedNow() - startMs) / intervalMs) + 1);
-      const end = signal?.aborted === true ? sent : Math.min(due, sent + maxSendsPerTick);
-      for (; sent < end; sent++) send(sent, startMs + sent * intervalMs, settle);
-      if (isDoneSending()) endIfDone();
-      else if (sent < due) setImmediate(tick);
-      else setTimeout(tick, tickMs);
-    };
-    setTimeout(tick, startDelayMs);
-  });
+const monotonicOriginMs = Number(process.hrtime.bigint()) / 1e6 - performance.now();
+
+/** Monotonic time in milliseconds that is comparable between processes on one machine. */
+export function sharedNow(): number {
+  return monotonicOriginMs + performance.now();
+}
+
+/** Resolves once the last record has been sent. It does not keep the process alive. */
+export async function runOpenLoop(loop: OpenLoop): Promise<void> {
+  const { count, startMs, signal } = loop;
+  const dueMs = (index: number): number => startMs + (index * 1_000) / loop.recordsPerSecond;
+  for (let sent = 0; sent < count; ) {
+    const isBlocked = loop.isBacklogged?.() === true;
+    const waitMs = Math.max(dueMs(sent) - sharedNow(), isBlocked ? 1 : 0);
+    await new Promise((resolve) =>
+      waitMs > 0 ? setTimeout(resolve, Math.ceil(waitMs)).unref() : setImmediate(resolve),
+    );
+    if (signal.aborted) return;
+    const nowMs = sharedNow();
+    const end = isBlocked ? sent : Math.min(count, sent + maxRecordsPerTick);
+    const dueTimes: number[] = [];
+    while (sent < end && dueMs(sent) <= nowMs)
+      dueTimes.push(Math.min(nowMs, dueMs(sent++) + timerSlackMs));
+    if (dueTimes.length > 0) loop.send(dueTimes);
+  }
 }

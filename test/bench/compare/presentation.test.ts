@@ -1,10 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { presentComparison } from '../../../bench/compare/presentation.ts';
-import { renderChart } from '../../../bench/harness/chart.ts';
 
 describe('presentComparison', () => {
   const figures = { kafka_consume_MB_per_s: 600.4, same_client_consume_MB_per_s: 300.2 };
-  const { table, panels } = presentComparison({ figures, samples: {}, parity: {} });
+  const { table } = presentComparison({ figures, samples: {}, parity: {} });
 
   test('omits unmeasured rows and marks unmeasured systems', () => {
     expect(table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '600', '–']]);
@@ -23,10 +22,5 @@ describe('presentComparison', () => {
       parity: {},
     });
     expect(summary).toContain(': *Read*; *Write latency at half load, p99*.');
-  });
-
-  test('draws bars in proportion to their values', () => {
-    const bars = renderChart(panels, '').matchAll(/<rect x.* width="(\d+)"/g);
-    expect([...bars].map(([, length]) => length)).toEqual(['260', '520']);
   });
 });

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { formatEvent, parseElection } from '../../../broker/demo/journal.ts';
-import { quantile } from '../../../broker/demo/recording.ts';
 
 function event(details: Record<string, string>, kind = 'leader-elected') {
   return {
@@ -53,14 +52,5 @@ describe('formatEvent', () => {
     expect(formatEvent(event({ silentMs: '47.279', elr: '', isr: '1,2' }))).toBe(
       'leader-elected orders/0: leader-lost (silentMs 47; isr 1,2)',
     );
-  });
-});
-
-describe('quantile', () => {
-  it('returns the nearest-rank value, or NaN for an empty sample', () => {
-    expect(quantile([5, 1, 3], 0.5)).toBe(3);
-    expect(quantile([5, 1, 3], 0.99)).toBe(5);
-    expect(quantile([5, 1, 3], 0)).toBe(1);
-    expect(quantile([], 0.5)).toBeNaN();
   });
 });

@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { Claims } from '../../../broker/demo/claims.ts';
-import { plotSvg, roundUpToNice, shortNumber } from '../../../broker/demo/plot.ts';
 import { Recording } from '../../../broker/demo/recording.ts';
 import { reportPage } from '../../../broker/demo/report.ts';
 
@@ -47,30 +46,7 @@ describe('demo HTML report', () => {
     const html = page();
     expect(html).toContain('The claim holds.');
     expect(html.match(/<svg /g)).toHaveLength(2);
-    expect(html.match(/class="line s\d"/g)).toHaveLength(2);
+    expect(html.match(/class="line" d="M[^"]*V/g)).toHaveLength(2);
     expect(html).toContain('<tr class="event">');
-  });
-});
-
-describe('plotSvg', () => {
-  it('has finite coordinates for empty and single-point plots', () => {
-    const recording = new Recording(() => 5);
-    const plot = recording.lines('one', 'ms');
-    expect(plotSvg(plot)).not.toMatch(/NaN|Infinity/);
-    recording.point(plot, 'only', 0);
-    expect(plotSvg(plot)).not.toMatch(/NaN|Infinity/);
-    expect(
-      plotSvg({ kind: 'bars', title: '', unit: '', bars: [{ label: '', value: 0 }] }),
-    ).not.toMatch(/NaN|Infinity/);
-  });
-
-  it('rounds its scale up to 1, 2 or 5 times a power of ten', () => {
-    expect([0.3, 1, 3, 7, 70, 101].map(roundUpToNice)).toEqual([0.5, 1, 5, 10, 100, 200]);
-    expect([0.25, 12, 3_400.4, 1_234_567].map(shortNumber)).toEqual([
-      '0.25',
-      '12',
-      '3400',
-      '1.23M',
-    ]);
   });
 });

@@ -40,14 +40,15 @@ export function runJson(brokers: readonly string[], command: Command, ...args: r
 }
 
 /** Runs a command against real brokers and captures its exit code and output. */
-export async function runText(
-  brokers: readonly string[],
-  command: Command,
-  ...args: readonly string[]
-) {
+export function runText(brokers: readonly string[], command: Command, ...args: readonly string[]) {
+  return runCaptured(command, ...args, '--brokers', brokers.join(','));
+}
+
+/** Runs a command in an empty environment and captures its exit code and output. */
+export async function runCaptured(command: Command, ...args: readonly string[]) {
   const { text, sink } = captureSinks();
   const named = { name: 'command', summary: '', ...command };
-  const code = await runCommand(named, [...args, '--brokers', brokers.join(',')], {
+  const code = await runCommand(named, args, {
     out: sink('out'),
     err: sink('err'),
     signal: new AbortController().signal,

@@ -1,0 +1,38 @@
+/** What a load needs from a client, whatever its protocol. */
+import type { Acks } from '../../../proto/model/acks.ts';
+import type { CompressionName } from '../../../proto/records/compression-id.ts';
+import type { LoadRecord } from './records.ts';
+
+export interface ProducerSpec {
+  readonly topic: string;
+  /** In Kafka's protocol, `semi-sync` is `acks=1`. The topic must then set `kafka.acks.one`. */
+  readonly acks: Exclude<Acks, 'none'>;
+  readonly compression: CompressionName;
+  readonly batchBytes: number;
+}
+
+export interface LoadProducer {
+  /** Resolves once all of the records are acknowledged. */
+  send(records: readonly LoadRecord[]): Promise<unknown>;
+  close(): Promise<void>;
+}
+
+export interface ReadSource {
+  readonly topic: string;
+  /** The first offset of each partition to read. By default, all are read from their start. */
+  readonly offsets?: ReadonlyMap<number, number> | undefined;
+  /** Reads as the only member of this group, one record at a time. Only over gRPC. */
+  readonly group?: string;
+  /** Reads the replicas on this node instead of the leaders. Only over gRPC. */
+  readonly node?: number;
+}
+
+export interface LoadClient {
+  openProducer(spec: ProducerSpec): Promise<LoadProducer>;
+  /** Passes on the value of each record until the signal aborts. */
+  read(
+    source: ReadSource,
+    onValue: (value: Buffer | null) => void,
+    signal: AbortSignal,
+  ): Promise<void>;
+}

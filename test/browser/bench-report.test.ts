@@ -1,0 +1,57 @@
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { startCluster } from '../../broker/testing/cluster.ts';
+import { formatFigure } from '../../client/cli/report/figures.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
+import { briefly, runBench } from '../support/run-bench.ts';
+import {
+  browserPath,
+  launch,
+  openPage,
+  saveScreenshot,
+  scrollsHorizontally,
+} from './open-browser.ts';
+
+/** The labels that reach beyond the edge of their chart. */
+const clippedLabels = `[...document.querySelectorAll('svg text')].filter((text) => {
+  const [own, chart] = [text, text.ownerSVGElement].map((element) => element.getBoundingClientRect());
+  return own.left < chart.left - 1 || own.right > chart.right + 1 || own.bottom > chart.bottom + 1;
+}).map((text) => text.textContent)`;
+
+describe.skipIf(browserPath === undefined)('the report of highwater bench', () => {
+  it('shows the measured figures offline, in both themes and on a phone', async () => {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    const report = join(root, 'report.html');
+    await using cluster = await startCluster({ nodes: 1 });
+    const { rows } = await runBench(
+      `--brokers ${cluster.brokers.join()} ${briefly} --flush ack --report ${report}`,
+    );
+    const browser = await launch();
+    onTestFinished(() => browser.close());
+    for (const [name, screen] of Object.entries({
+      light: { width: 1200, height: 900 },
+      dark: { width: 1200, height: 900, dark: true },
+      phone: { width: 390, height: 800 },
+    })) {
+      const { page, errors, hosts } = await openPage(browser, pathToFileURL(report).href, screen);
+      expect(await page.locator('h2').allTextContents()).toEqual([
+        'Throughput',
+        'Latency',
+        'Latency against offered load',
+        'Timeline',
+        'What each level can lose',
+        'Machine and settings',
+      ]);
+      expect(
+        await page.locator('table').first().locator('td:nth-child(2)').allTextContents(),
+      ).toEqual(rows.map(({ summary }) => formatFigure(summary.recordsPerSecond?.median)));
+      const chart = page.getByRole('img', { name: /^Records written per second/ });
+      expect(await chart.locator('.bar').count()).toBe(3);
+      expect(await page.evaluate(clippedLabels)).toEqual([]);
+      expect([errors, [...hosts], await scrollsHorizontally(page)]).toEqual([[], [''], false]);
+      await saveScreenshot(page, `bench-report-${name}`, true);
+    }
+  });
+});
