@@ -400,8 +400,8 @@ export function checkClientName(
 
 /**
  * Replaces a client's request ID with one that only this principal can produce, for this kind of
- * request (rule S71). Otherwise, whoever used an ID first could suppress another principal's change,
- * and whoever repeated one could read its response.
+ * request (rule S71). Otherwise a principal could suppress another's change by using its ID first,
+ * or read its response by repeating the ID.
  */
 export function scopeRequestId<Request extends { readonly requestId?: string | undefined }>(
   { principal }: Caller,

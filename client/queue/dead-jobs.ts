@@ -1,4 +1,4 @@
-/** Reads a queue's dead jobs: its letters in the dead-letter topic that nobody has retried or cancelled. */
+/** Reads a queue's dead jobs: the dead letters that have not been retried or cancelled. */
 import {
   deadLetterHeaderPrefix,
   deadLetterKey,
@@ -25,7 +25,7 @@ export interface DescribedQueue {
   readonly partitions: readonly TopicPartition[];
 }
 
-/** What one operation on a queue's dead jobs works with. */
+/** The context of one operation on a queue's dead jobs. */
 export interface DeadJobs {
   readonly context: ClientContext;
   readonly queue: DescribedQueue;

@@ -86,7 +86,7 @@ export class AccessApi {
     return sortedValues((await this.#latestImage(context, 'describe-configs')).quotas);
   }
 
-  /** What the principals use on this broker, without those that are furthest from their limits. */
+  /** Returns each principal's usage on this broker. A long list omits those furthest from their limits. */
   async describeUsage(
     context: RequestContext,
   ): Promise<{ state: StateUsage[]; requests: RequestUsage[]; stateHeapBytes: number }> {

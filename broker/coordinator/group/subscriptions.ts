@@ -71,7 +71,7 @@ export function topicCatalog(image: MetadataImage, patterns?: CatalogPatterns): 
   };
 }
 
-/** What a metadata change means for subscriptions. */
+/** The part of a metadata change that can affect subscriptions. */
 export interface TopicChange {
   /** The topics that were created, deleted or resized. */
   readonly topics: readonly TopicImage[];

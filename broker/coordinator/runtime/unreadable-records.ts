@@ -11,7 +11,7 @@ import type { StateMachine, StoredRecord } from './state-machine.ts';
 
 export interface UnreadableRecord {
   readonly offset: number;
-  /** What the record's key stands for. */
+  /** Describes the state that the record's key identifies. */
   readonly subject: string;
   readonly reason: string;
 }
@@ -91,7 +91,7 @@ export class UnreadableRecords<State, Change> {
     }
   }
 
-  /** What a tombstone for the key means. Undefined if the key itself is unreadable. */
+  /** The change that a tombstone for the key would make. Undefined if the key itself is unreadable. */
   #removalOf(key: Buffer): Change | undefined {
     try {
       return this.#machine.decode(key, null);

@@ -4,7 +4,7 @@
  * the offsets of its leading finished records, and only if it holds no other output.
  */
 
-/** What one input record has done in the current transaction. */
+/** The progress of one input record in the current transaction. */
 export interface RecordProgress {
   /** Its handler has succeeded, or its dead letter was sent. */
   readonly isFinished: boolean;

@@ -1,4 +1,4 @@
-/** What the repair of a `__groups` partition does about a record that it discards. */
+/** Decides how a group changes when the repair of a `__groups` partition discards one of its records. */
 import { emptyGroup, type GroupRecord, type Groups } from './group-state.ts';
 
 export function describeGroupRecord(record: GroupRecord): string {
