@@ -185,10 +185,7 @@ function describeSetUp({ machine, settings, clusters, ...run }: BenchResult): st
       `Highwater ${run.version}, Node ${machine.node}, checksums by ${machine.checksums}`,
     ],
     ...clusters.map((cluster) => [cluster.name, describeCluster(cluster)]),
-    [
-      'Load',
-      `${plural(generators, 'writing process', 'writing processes')} and one reading process`,
-    ],
+    ['Load', `${plural(generators, 'writing process', 'writing processes')} and 1 reading process`],
     ['Topics', topic === undefined ? 'A new one for each sample' : `The existing topic ${topic}`],
     [
       'Samples',
