@@ -7,10 +7,10 @@ describe('SteadyWriter', () => {
     const cluster = new FakeCluster();
     cluster.elect(cluster.createTopic('orders'), 0, undefined);
     const client = await cluster.connect();
-    vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+    vi.useFakeTimers({ toFake: ['setTimeout', 'performance'] });
     onTestFinished(() => void vi.useRealTimers());
     const writer = new SteadyWriter(client, { topic: 'orders' });
-    vi.advanceTimersToNextTimer();
+    await vi.advanceTimersToNextTimerAsync();
     const beganMs = cluster.clientClock.now();
     await cluster.run(client.close());
     expect(cluster.clientClock.now() - beganMs).toBeLessThan(1_000);

@@ -46,7 +46,8 @@ describe('every CLI command', () => {
         const invocation = example
           .split('|')
           .find((part) => part.includes(`highwater ${command.name}`));
-        const words = (invocation ?? '').split(`highwater ${command.name}`)[1]?.split('<')[0] ?? '';
+        const words =
+          (invocation ?? '').split(`highwater ${command.name}`)[1]?.split(/[<>]/)[0] ?? '';
         const list = words.trim() === '' ? [] : words.trim().split(/\s+/);
         expect(() => parseArguments(command, list), example).not.toThrow();
       }
