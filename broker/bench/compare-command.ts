@@ -10,10 +10,7 @@ import { describeRun, formatTable, resultTable } from './table.ts';
 export const benchCompareCommand: Command = {
   positionals: ['<a.json>', '<b.json>'],
   options: [{ name: 'report', value: 'FILE', description: 'Also write an HTML report of both.' }],
-  examples: [
-    'highwater bench --json > before.json',
-    'highwater bench compare before.json after.json --report change.html',
-  ],
+  examples: ['highwater bench compare before.json after.json --report change.html'],
   run(context) {
     const { output, positionals } = context;
     const report = context.option('report');
