@@ -11,7 +11,7 @@ export interface Workload {
   readonly compression: CompressionName;
   readonly flush: FlushMode;
   readonly batchBytes: number;
-  /** What all producers together keep unacknowledged at full speed. With 0, each awaits one record. */
+  /** The bytes in flight at full speed, over all producers. With 0, each sends one record at a time. */
   readonly windowBytes: number;
   /** Records per second. Without it, the workload runs at full speed. */
   readonly rate?: number | undefined;

@@ -1,4 +1,4 @@
-/** What a load needs from a client, whatever its protocol. */
+/** The client interface of the load generator. It has a gRPC and a Kafka implementation. */
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { CompressionName } from '../../../proto/records/compression-id.ts';
 import type { LoadRecord } from './records.ts';
