@@ -1,4 +1,4 @@
-/** The named shapes of load. They are the rows of the published comparison with Kafka. */
+/** The named workloads of `highwater bench --workload`. */
 import type { FlushMode } from '../../proto/model/acks.ts';
 import type { CompressionName } from '../../proto/records/compression-id.ts';
 
