@@ -12,11 +12,16 @@ import type { Steps } from '../../proto/model/steps.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
-import { snapshotPositions, withByteAndTimeLag, withRecordLag } from '../api/group/group-lag.ts';
+import {
+  type PartitionLag,
+  snapshotPositions,
+  withByteAndTimeLag,
+  withRecordLag,
+} from '../api/group/group-lag.ts';
 import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
 import { measureLargestLags } from '../replication/lag-measurement.ts';
 import type { NodeView } from './node-view.ts';
-import type { MetricsRegistry } from './registry.ts';
+import type { MetricsRegistry, Sample } from './registry.ts';
 import { keepLargest } from './replication-metrics.ts';
 
 /** Per lag metric. Above this, only the largest values are reported. */
@@ -41,10 +46,16 @@ interface LagRow extends ConsumerPosition {
   lag?: ConsumerLag | undefined;
 }
 
-interface LagReport {
+interface Positions {
   readonly rows: readonly LagRow[];
   /** Groups that did not fit within `maxPositions`. */
   readonly skipped: readonly string[];
+}
+
+interface LagReport {
+  readonly records: readonly Sample[];
+  readonly seconds: readonly Sample[];
+  readonly incompleteGroups: number;
 }
 
 export function addGroupMetrics(registry: MetricsRegistry, node: NodeView, peers?: LagPeers): void {
@@ -60,34 +71,41 @@ export function addGroupMetrics(registry: MetricsRegistry, node: NodeView, peers
   registry.gauge(
     'highwater_group_lag_records',
     'Records after the committed offset, by group, topic and partition. Reported by the coordinator of the group.',
-    async () =>
-      largest(await report(), 'lagRecords').map(([{ labels }, records]) => [labels, records]),
+    async () => (await report()).records,
   );
   registry.gauge(
     'highwater_group_lag_seconds',
     'Age of the oldest record after the committed offset, by group, topic and partition.',
-    async () => largest(await report(), 'lagMs').map(([{ labels }, ms]) => [labels, ms / 1_000]),
+    async () => (await report()).seconds,
   );
   registry.gauge(
     'highwater_groups_incomplete',
     `Groups with missing lag series, because a partition could not be measured or a limit was reached. Each lag metric reports its ${maxSeries} largest values.`,
-    async () => {
-      const measured = await report();
-      const shown = new Set(largest(measured, 'lagMs').map(([row]) => row));
-      const partial = measured.rows
-        .filter((row) => !shown.has(row))
-        .map(({ labels }) => labels.group);
-      return [[{}, new Set([...partial, ...measured.skipped]).size]];
-    },
+    async () => [[{}, (await report()).incompleteGroups]],
   );
 }
 
+function* summarize({ rows, skipped }: Positions): Steps<LagReport> {
+  const records = largest(rows, 'lagRecords').map(([{ labels }, lag]): Sample => [labels, lag]);
+  yield rows.length;
+  const timed = largest(rows, 'lagMs');
+  yield rows.length;
+  const shown = new Set(timed.map(([row]) => row));
+  const partial = rows.filter((row) => !shown.has(row)).map(({ labels }) => labels.group);
+  return {
+    records,
+    seconds: timed.map(([{ labels }, ms]) => [labels, ms / 1_000]),
+    incompleteGroups: new Set([...partial, ...skipped]).size,
+  };
+}
+
 /** An unmeasured lag gets no sample, since 0 would look healthy. */
-function largest({ rows }: LagReport, unit: keyof ConsumerLag) {
-  const samples = rows.flatMap((row) => {
+function largest(rows: readonly LagRow[], unit: keyof ConsumerLag) {
+  const samples: (readonly [LagRow, number])[] = [];
+  for (const row of rows) {
     const value = row.lag?.[unit];
-    return value === undefined ? [] : [[row, value] as const];
-  });
+    if (value !== undefined) samples.push([row, value]);
+  }
   return keepLargest(samples, maxSeries);
 }
 
@@ -98,12 +116,13 @@ async function measureGroups(
 ): Promise<LagReport> {
   const image = node.image();
   // A node that is cut off may have been replaced as coordinator, and would report old offsets.
-  if (image === undefined || !node.isInTouch()) return { rows: [], skipped: [] };
-  const report = await runSliced(node.clock, listPositions(node, image));
+  if (image === undefined || !node.isInTouch())
+    return { records: [], seconds: [], incompleteGroups: 0 };
+  const positions = await runSliced(node.clock, listPositions(node, image));
   const measurements = Array.from(
     image.brokers.values(),
     async ({ nodeId, peerHost: host, peerPort: port }) => {
-      const rows = report.rows.filter(({ source }) => source === nodeId);
+      const rows = positions.rows.filter(({ source }) => source === nodeId);
       if (rows.length === 0) return;
       const lags = await (nodeId === node.nodeId
         ? meter.measure(rows)
@@ -112,10 +131,10 @@ async function measureGroups(
     },
   );
   await Promise.allSettled(measurements);
-  return report;
+  return runSliced(node.clock, summarize(positions));
 }
 
-function* listPositions(node: NodeView, image: MetadataImage): Steps<LagReport> {
+function* listPositions(node: NodeView, image: MetadataImage): Steps<Positions> {
   const rows: LagRow[] = [];
   const skipped: string[] = [];
   let remaining = maxPositions;
@@ -145,6 +164,16 @@ function* listPositions(node: NodeView, image: MetadataImage): Steps<LagReport> 
   return { rows, skipped };
 }
 
+function* countLags(node: NodeView, positions: readonly ConsumerPosition[]): Steps<PartitionLag[]> {
+  const lags: PartitionLag[] = [];
+  for (const { topicId, partition, committedOffset } of positions) {
+    const position = { topicId, topic: '', partition, memberId: '', committedOffset };
+    lags.push(withRecordLag(position, node.replica(topicId, partition)));
+    yield 5;
+  }
+  return lags;
+}
+
 /** Measures lag on this node's replicas. If the disk is too slow, only record counts are returned. */
 export class ConsumerLagMeter {
   readonly #node: NodeView;
@@ -158,12 +187,7 @@ export class ConsumerLagMeter {
   async measure(positions: readonly ConsumerPosition[]): Promise<readonly ConsumerLag[]> {
     const node = this.#node;
     const { clock } = node;
-    const counted = positions.map(({ topicId, partition, committedOffset }) =>
-      withRecordLag(
-        { topicId, topic: '', partition, memberId: '', committedOffset },
-        node.replica(topicId, partition),
-      ),
-    );
+    const counted = await runSliced(clock, countLags(node, positions));
     if (this.#inFlight >= maxConcurrentMeasurements) return counted;
     this.#inFlight++;
     // Reads from the tail cache never wait, so they would otherwise block the event loop.

@@ -1,6 +1,11 @@
 import { describe, expect, it } from 'vitest';
+import { ConsumerLagMeter } from '../../../broker/metrics/group-metrics.ts';
+import { createNodeView } from '../../../broker/metrics/node-view.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
 import { connect } from '../../../client/connect.ts';
+import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
+import { offset } from '../../../proto/model/offset.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 
 /** Returns the samples of one metric from all nodes, without the metric's name. */
 async function scrape(addresses: readonly string[], metric: string): Promise<string[]> {
@@ -52,4 +57,18 @@ describe('consumer lag metrics', () => {
     expect((await lags()).filter((line) => line.endsWith(' 1'))).toHaveLength(42);
     expect(await scrape(cluster.httpAddresses, 'highwater_groups_incomplete')).not.toEqual([' 0']);
   });
+});
+
+it('measures the lag of many partitions over several ticks', async () => {
+  let lookups = 0;
+  const node = createNodeView({ nodeId: nodeId(1), clock: nodeClock });
+  const meter = new ConsumerLagMeter({ ...node, replica: () => void lookups++ });
+  const positions = Array.from({ length: 20_000 }, (_, index) => ({
+    topicId: topicId('00000000-0000-4000-8000-000000000000'),
+    partition: partitionNumber(index),
+    committedOffset: offset(0),
+  }));
+  const measuring = meter.measure(positions);
+  expect(lookups).toBeLessThan(5_000);
+  expect(await measuring).toHaveLength(20_000);
 });
