@@ -53,6 +53,11 @@ export type {
 } from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
 export type { RequestOptions } from './admin/admin-calls.ts';
+export type {
+  BackupAdmin,
+  CreateRecoveryPointOptions,
+  RecoveryPointInfo,
+} from './admin/backup-admin.ts';
 export type { BlockedLeadership, BlockedReplica } from './admin/blockers.ts';
 export type {
   AddVoterOptions,

@@ -1,7 +1,7 @@
 /** Measures what tiered storage costs producers, and how fast consumers read from an S3 server. */
 import { setTimeout as delay } from 'node:timers/promises';
-import { openTieredLog } from '../../broker/backup/archived-log.ts';
 import { until } from '../../broker/testing/cluster-view.ts';
+import { PartitionBucket } from '../../broker/tiering/partition-bucket.ts';
 import type { Tally } from '../../client/cli/load/records.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
@@ -111,23 +111,20 @@ async function download(
 ): Promise<Figures> {
   const described = await client.admin.describeTopic(topic);
   const logs = await Promise.all(
-    described.partitions.map(({ partition }) =>
-      openTieredLog(store, {
-        topicId: topicId(described.topicId),
-        partition: partitionNumber(partition),
-      }),
-    ),
+    described.partitions.map(async ({ partition }) => {
+      const key = { topicId: topicId(described.topicId), partition: partitionNumber(partition) };
+      const bucket = new PartitionBucket(store, key);
+      const stored = await bucket.readManifest();
+      const objects = stored === undefined ? [] : await bucket.objects(stored.manifest);
+      return objects.map((object) => ({ key: bucket.keyOf(object, 'log'), bytes: object.bytes }));
+    }),
   );
   const startedMs = performance.now();
   let bytes = 0;
-  await forEachConcurrent(
-    logs.flatMap((log) => log?.objects ?? []),
-    shape.partitions,
-    async ({ key, bytes: end }) => {
-      const stored = await store.get(key, { range: { start: 0, end } });
-      bytes += stored?.bytes.length ?? 0;
-    },
-  );
+  await forEachConcurrent(logs.flat(), shape.partitions, async ({ key, bytes: end }) => {
+    const stored = await store.get(key, { range: { start: 0, end } });
+    bytes += stored?.bytes.length ?? 0;
+  });
   return { download_MB_per_s: bytes / 1e3 / (performance.now() - startedMs) };
 }
 

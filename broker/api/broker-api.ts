@@ -14,6 +14,7 @@ import { ShareLeaders } from '../queue/share-leaders.ts';
 import { BatchInspector, type InspectionWorker } from '../storage/compression/batch-inspector.ts';
 import { AccessApi } from './admin/access-api.ts';
 import { AdminApi, type AdminApiOptions } from './admin/admin-api.ts';
+import { BackupApi } from './admin/backup-api.ts';
 import { NodeApi } from './admin/node-api.ts';
 import { Admission, type AdmissionOptions } from './admission.ts';
 import { FetchApi } from './fetch/fetch-api.ts';
@@ -52,6 +53,7 @@ export interface BrokerApi {
   readonly membership: MembershipApi;
   readonly admin: AdminApi;
   readonly access: AccessApi;
+  readonly backups: BackupApi;
   readonly nodes: NodeApi;
   readonly queues: QueueAdminApi;
   readonly queueMembership: QueueMembershipApi;
@@ -59,10 +61,7 @@ export interface BrokerApi {
 
 export interface BrokerApiOptions
   extends AdmissionOptions,
-    Pick<
-      AdminApiOptions,
-      'coordinators' | 'storage' | 'settings' | 'remoteStorage' | 'queueHolds'
-    > {
+    Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'backups' | 'queueHolds'> {
   readonly nodeId: NodeId;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
@@ -116,6 +115,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
     routing: new RoutingApi({ ...dependencies, admin }),
     admin,
     access: new AccessApi({ ...dependencies, admin }),
+    backups: new BackupApi(dependencies),
     nodes: new NodeApi(dependencies),
     queues: new QueueAdminApi({ ...dependencies, admin, progress }),
     queueMembership: new QueueMembershipApi(dependencies),

@@ -1,19 +1,18 @@
 /** Reads what a bucket holds of one partition, in the same way for tiered and compacted topics. */
+import type { LogRange } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { Extent, Manifest } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { hideTransactions } from '../api/fetch/transaction-filter.ts';
 import { AbortedRanges } from '../storage/core/transaction-index.ts';
-import { PartitionBucket } from '../tiering/partition-bucket.ts';
-import type { ClusterBackup } from './cluster-backup.ts';
+import { damagedObject, PartitionBucket } from '../tiering/partition-bucket.ts';
+import type { BackupBucket } from './backup-bucket.ts';
+import type { RestoredLog } from './core/rewind.ts';
 
-export interface ArchivedLog {
+export interface ArchivedLog extends RestoredLog {
   readonly startOffset: Offset;
+  /** Beyond `pointEnd` if the records that were uploaded after the point are included. */
   readonly endOffset: Offset;
-  /** When the last records were uploaded. Undefined if none were. */
-  readonly uploadedAtMs: number | undefined;
   readonly objects: readonly ArchivedObject[];
   /** Defined for a tiered partition. */
   readonly manifest?: Manifest;
@@ -24,8 +23,8 @@ export interface ArchivedObject {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
   readonly bytes: number;
-  /** Known only for a tiered partition. */
-  readonly maxTimestamp?: number;
+  /** That of its newest record or, in a compacted partition, of the copy. */
+  readonly maxTimestamp: number;
   /** Whether a listing of the bucket showed the object. */
   readonly isPresent: boolean;
   /** Returns its batches, with empty ones for markers and aborted records. Throws CORRUPT_LOG. */
@@ -34,55 +33,92 @@ export interface ArchivedObject {
 
 export const emptyArchive: ArchivedLog = {
   startOffset: offset(0),
+  pointEnd: offset(0),
   endOffset: offset(0),
-  uploadedAtMs: undefined,
+  epochs: [],
   objects: [],
 };
 
-/** Returns undefined if there is no manifest, and throws CORRUPT_LOG if it is unreadable. */
-export async function openTieredLog(
-  store: ObjectStore,
-  partition: TopicIdPartition,
-): Promise<ArchivedLog | undefined> {
-  const bucket = new PartitionBucket(store, partition);
+/**
+ * Opens a recovery point's range, and unless `isExact`, whatever continues it. Throws CORRUPT_LOG if
+ * the manifest or index is unreadable, or does not cover the range.
+ */
+export function openLog(
+  bucket: BackupBucket,
+  range: LogRange,
+  isExact: boolean,
+): Promise<ArchivedLog> {
+  return (range.copy === '' ? openTieredLog : openCompactedLog)(bucket, range, isExact);
+}
+
+async function openTieredLog(
+  { store }: BackupBucket,
+  range: LogRange,
+  isExact: boolean,
+): Promise<ArchivedLog> {
+  const bucket = new PartitionBucket(store, range);
   const manifest = (await bucket.readManifest())?.manifest;
-  if (manifest === undefined) return undefined;
-  const extents = await bucket.objects(manifest);
-  const objects = extents.map((extent) => ({
-    ...extent,
-    key: bucket.keyOf(extent, 'log'),
-    read: () => readExtent(bucket, extent),
-  }));
-  const { startOffset, endOffset } = manifest;
+  if (manifest === undefined) throw damagedObject(bucket.manifestKey, 'is missing');
+  checkCoverage(bucket.manifestKey, range, manifest.retainedOffset, manifest.endOffset);
+  const startOffset = offset(Math.max(range.startOffset, manifest.retainedOffset));
+  const endOffset = isExact ? offset(Math.max(startOffset, range.endOffset)) : manifest.endOffset;
+  const [extents, present] = await Promise.all([
+    bucket.objects(manifest, startOffset),
+    bucket.keys(),
+  ]);
+  const objects = extents
+    .filter(({ baseOffset }) => baseOffset < endOffset)
+    .map((extent) => {
+      const key = bucket.keyOf(extent, 'log');
+      return {
+        ...extent,
+        key,
+        isPresent: present.has(key),
+        read: () => readExtent(bucket, extent),
+      };
+    });
   return {
     startOffset,
     endOffset,
+    objects,
     manifest,
-    uploadedAtMs: extents.at(-1)?.uploadedAtMs,
-    objects: await withPresence(store, objects),
+    pointEnd: range.endOffset,
+    epochs: manifest.epochs,
   };
 }
 
-/** Returns undefined if no copy was completed, and throws CORRUPT_LOG if its index is unreadable. */
-export async function openCompactedLog(
-  backup: ClusterBackup,
-  partition: TopicIdPartition,
-): Promise<ArchivedLog | undefined> {
-  const stored = backup.log(partition);
-  const copy = await stored.index.read();
-  if (copy === undefined || copy.copiedAtMs === 0) return undefined;
-  const objects = copy.parts.map((part) => ({
-    ...part,
-    key: stored.folder + part.name,
-    read: async () => [await stored.readPart(part)],
-  }));
-  const { startOffset, endOffset, copiedAtMs } = copy;
-  return {
-    startOffset,
-    endOffset,
-    uploadedAtMs: copiedAtMs,
-    objects: await withPresence(backup.store, objects),
-  };
+async function openCompactedLog(
+  bucket: BackupBucket,
+  range: LogRange,
+  isExact: boolean,
+): Promise<ArchivedLog> {
+  const stored = bucket.copy(range.copy);
+  const { value: copy } = await stored.readIndex();
+  checkCoverage(stored.indexKey, range, copy.startOffset, copy.endOffset);
+  const { startOffset, endOffset: pointEnd } = range;
+  const endOffset = isExact ? pointEnd : copy.endOffset;
+  const present = await stored.keys();
+  const objects = copy.parts
+    .filter((part) => part.endOffset > startOffset && part.baseOffset < endOffset)
+    .map((part) => {
+      const key = stored.keyOf(part);
+      const read = async () => [await stored.readPart(part)];
+      return { ...part, key, isPresent: present.has(key), maxTimestamp: copy.beganAtMs, read };
+    });
+  return { startOffset, endOffset, objects, pointEnd, epochs: copy.epochs };
+}
+
+function checkCoverage(
+  key: string,
+  { startOffset, endOffset }: LogRange,
+  from: Offset,
+  to: Offset,
+): void {
+  if (to < endOffset || (from > startOffset && startOffset < endOffset))
+    throw damagedObject(
+      key,
+      `covers offsets ${from} to ${to} instead of ${startOffset} to ${endOffset}`,
+    );
 }
 
 /** Returns a rejection handler that reports corruption. An outage says nothing about the data, so it is rethrown. */
@@ -98,27 +134,23 @@ export function describeOffsets({ baseOffset, endOffset }: ArchivedObject): stri
   return `offsets ${baseOffset} to ${endOffset - 1}`;
 }
 
-async function readExtent(bucket: PartitionBucket, extent: Extent): Promise<readonly Buffer[]> {
-  const { baseOffset, endOffset, bytes } = extent;
-  // The producer snapshot is read only to check it.
-  const [{ blocks, aborts }] = await Promise.all([
-    bucket.readIndex(extent),
-    bucket.readProducers(extent),
-  ]);
-  const buffers = await Promise.all(
-    blocks.map(async (block) => (await bucket.readBlock(extent, block)).bytes),
-  );
-  const aborted = new AbortedRanges(aborts, baseOffset, endOffset);
-  return hideTransactions({ buffers, bytes, endOffset, aborted, release: () => undefined }).buffers;
+/** Splits objects into runs that are downloaded at once, so that many small ones take few round trips. */
+export function* downloadGroups(objects: readonly ArchivedObject[]): Generator<ArchivedObject[]> {
+  const group: ArchivedObject[] = [];
+  let bytes = 0;
+  for (const object of objects) {
+    bytes += object.bytes;
+    if (group.push(object) < 32 && bytes < 8 * 1024 * 1024) continue;
+    yield group.splice(0);
+    bytes = 0;
+  }
+  if (group.length > 0) yield group;
 }
 
-/** The objects of a partition share one folder. */
-async function withPresence(
-  store: ObjectStore,
-  objects: readonly Omit<ArchivedObject, 'isPresent'>[],
-): Promise<ArchivedObject[]> {
-  const folder = objects[0]?.key.replace(/[^/]*$/, '');
-  const present = new Set<string>();
-  if (folder !== undefined) for await (const { key } of store.list(folder)) present.add(key);
-  return objects.map((object) => ({ ...object, isPresent: present.has(object.key) }));
+async function readExtent(bucket: PartitionBucket, extent: Extent): Promise<readonly Buffer[]> {
+  const { baseOffset, endOffset, bytes } = extent;
+  const { index, blocks } = await bucket.readWhole(extent);
+  const buffers = blocks.map((block) => block.bytes);
+  const aborted = new AbortedRanges(index.aborts, baseOffset, endOffset);
+  return hideTransactions({ buffers, bytes, endOffset, aborted, release: () => undefined }).buffers;
 }

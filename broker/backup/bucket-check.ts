@@ -5,13 +5,13 @@
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { unsupportedFormat } from '../storage/unsupported-format.ts';
 import { bucketFormat, decodeManifest } from '../tiering/bucket-format.ts';
-import { listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
-import { ClusterBackup } from './cluster-backup.ts';
-import { splitPages } from './copy-format.ts';
+import { listArchives, listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
+import { catalogKey } from './backup-bucket.ts';
+import { splitSections } from './copy-format.ts';
 
 /**
  * Throws UNSUPPORTED_VERSION if the bucket is in another format. Corruption is left to its readers. So
- * is an unreadable object, such as a lost cluster's archived backup, if another shows the format.
+ * is an unreadable object, such as one in an archival storage class, if another shows the format.
  */
 export async function checkBucketFormat(store: ObjectStore): Promise<void> {
   const readErrors: unknown[] = [];
@@ -39,17 +39,19 @@ async function readFormat(store: ObjectStore, key: string): Promise<number | und
   // If the checksum matches with our own digit, the stored digit is merely corrupt.
   const repaired = Buffer.from((await store.get(key))?.bytes ?? []);
   repaired[3] = String(bucketFormat).charCodeAt(0);
-  const decoded = decodeManifest(repaired) ?? splitPages(repaired);
+  const decoded = decodeManifest(repaired) ?? splitSections(repaired);
   return decoded === undefined ? Number(digit) : bucketFormat;
 }
 
-/** Yields the metadata of each backup, and one manifest, which may be uploaded before the first backup. */
+/** Yields the catalog, what earlier formats had in its place, and one manifest. */
 async function* sampleKeys(store: ObjectStore): AsyncIterable<string> {
-  for (const { metadata } of await ClusterBackup.list(store)) yield metadata.key;
-  for await (const partition of listManifests(store, () => true)) {
-    yield new PartitionBucket(store, partition).manifestKey;
-    return;
-  }
+  yield catalogKey;
+  for (const cluster of await store.folders('backups/')) yield `backups/${cluster}/metadata`;
+  for (const archive of await listArchives(store))
+    for await (const partition of listManifests(store, archive)) {
+      yield new PartitionBucket(store, partition).manifestKey;
+      return;
+    }
 }
 
 /**

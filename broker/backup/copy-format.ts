@@ -1,18 +1,18 @@
 /**
- * The format of a backup's copies: `HWB` and the format's digit, a CRC-32C of all other bytes, and one
- * or more pages. A page is a 4-byte length and a message of the copy's type, with the next part of each
- * list. So no decoding limit caps the size of a copy, and no tick handles more than one page.
+ * The format of a backup's catalog, pages and indexes: `HWB` and the format's digit, a CRC-32C of all other bytes, and one
+ * or more sections. A section is a 4-byte length and a message of the object's type, with the next part of each
+ * list. So no decoding limit caps the size of an object, and no tick handles more than one section.
  */
 import { decodeIfValid, encodeStored, type StoredCodec } from '../../proto/model/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { bucketFormat } from '../tiering/bucket-format.ts';
 
-/** Lets other work run between two pages. */
+/** Lets other work run between two sections. */
 export type Pause = () => Promise<void>;
 
 const magic = Buffer.from(`HWB${bucketFormat}`);
 const headerBytes = magic.length + 4;
-const maxPageElements = 500;
+const maxSectionElements = 500;
 
 export async function encodeCopy<Copy extends object>(
   codec: StoredCodec<Copy>,
@@ -21,15 +21,15 @@ export async function encodeCopy<Copy extends object>(
 ): Promise<Buffer[]> {
   const lists = listsOf(copy);
   const longest = Math.max(1, ...lists.map(([, list]) => list.length));
-  const pages: Buffer[] = [];
-  for (let at = 0; at < longest; at += maxPageElements) {
+  const sections: Buffer[] = [];
+  for (let at = 0; at < longest; at += maxSectionElements) {
     if (at > 0) await pause();
     const parts = lists.map(
-      ([name, list]) => [name, list.slice(at, at + maxPageElements)] as const,
+      ([name, list]) => [name, list.slice(at, at + maxSectionElements)] as const,
     );
-    pages.push(encodeStored(codec, { ...copy, ...Object.fromEntries(parts) }));
+    sections.push(encodeStored(codec, { ...copy, ...Object.fromEntries(parts) }));
   }
-  return joinPages(pages);
+  return joinSections(sections);
 }
 
 /** Returns undefined if the bytes are corrupt, malformed or in another format. */
@@ -38,38 +38,38 @@ export async function decodeCopy<Copy extends object>(
   bytes: Buffer,
   pause: Pause,
 ): Promise<Copy | undefined> {
-  const [first, ...rest] = splitPages(bytes) ?? [];
+  const [first, ...rest] = splitSections(bytes) ?? [];
   const copy = first && decodeIfValid(codec, first);
   if (copy === undefined) return undefined;
   const lists = new Map(listsOf(copy));
   for (const encoded of rest) {
     await pause();
-    const page = decodeIfValid(codec, encoded);
-    if (page === undefined) return undefined;
-    for (const [name, part] of listsOf(page)) lists.get(name)?.push(...part);
+    const section = decodeIfValid(codec, encoded);
+    if (section === undefined) return undefined;
+    for (const [name, part] of listsOf(section)) lists.get(name)?.push(...part);
   }
   return copy;
 }
 
-export function joinPages(pages: readonly Buffer[]): Buffer[] {
-  const body = pages.flatMap((page) => [uint32(page.length), page]);
+export function joinSections(sections: readonly Buffer[]): Buffer[] {
+  const body = sections.flatMap((section) => [uint32(section.length), section]);
   return [magic, uint32(checksum(body)), ...body];
 }
 
 /** Returns undefined unless the format, the checksum and the lengths match. */
-export function splitPages(bytes: Buffer): Buffer[] | undefined {
+export function splitSections(bytes: Buffer): Buffer[] | undefined {
   if (bytes.length < headerBytes || !magic.equals(bytes.subarray(0, magic.length)))
     return undefined;
   if (bytes.readUInt32BE(magic.length) !== checksum([bytes.subarray(headerBytes)]))
     return undefined;
-  const pages: Buffer[] = [];
+  const sections: Buffer[] = [];
   let at = headerBytes;
   while (at + 4 <= bytes.length) {
     const start = at + 4;
     at = start + bytes.readUInt32BE(at);
-    pages.push(bytes.subarray(start, at));
+    sections.push(bytes.subarray(start, at));
   }
-  return at === bytes.length ? pages : undefined;
+  return at === bytes.length ? sections : undefined;
 }
 
 function listsOf(copy: object): [name: string, list: unknown[]][] {

@@ -1,97 +1,170 @@
 /**
- * Keeps the bucket's copy of one compacted partition current, for one leader epoch.
+ * Copies one compacted partition to the bucket, for one leader epoch.
  *
- * Compaction rewrites old records, so such a log cannot be tiered. The first copy of an epoch is
- * whole. Later ones append the new records, until enough is obsolete to start over. The index changes
- * only once all parts are stored, so the bucket always holds a complete copy.
+ * Compaction rewrites old records, so such a log cannot be tiered. A copy begins with the whole log,
+ * and then only grows, through restarts and changes of leader. Its index changes once the new parts
+ * are stored, so every version is complete. A fresh copy never replaces an older one: recovery points
+ * name copies, and those that none names are removed later.
  */
 import type { LogCopy, LogPart } from '../../proto/generated/highwater/backup/v1/copies.ts';
+import type {
+  StoredRange,
+  StoreLogRequest,
+} from '../../proto/generated/highwater/peer/v1/backup.ts';
+import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
 import { totalLength } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { Semaphore } from '../../proto/runtime/concurrency.ts';
+import type { Random } from '../../proto/runtime/random.ts';
+import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { hideTransactions } from '../api/fetch/transaction-filter.ts';
-import type { Partition } from '../replication/partition.ts';
-import type { StoredLog } from './cluster-backup.ts';
+import type { Leadership, Partition } from '../replication/partition.ts';
+import { onDamage } from './archived-log.ts';
+import type { BackupBucket, StoredCopy, Versioned } from './backup-bucket.ts';
+import { type CopiedLog, judgeCopy } from './core/copy-policy.ts';
+import { sequenceOf } from './core/recovery-point.ts';
+
+export interface CopierContext {
+  readonly bucket: BackupBucket;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly retentionMs: number;
+  readonly slots: CopySlots;
+  image(): MetadataImage;
+}
+
+/** Limits the memory of a broker's copies. Small ones wait for no large one, and a point for no renewal. */
+export class CopySlots {
+  readonly small = new Semaphore(32);
+  readonly large = new Semaphore(2);
+  readonly renewals = new Semaphore(2);
+}
+
+interface OpenCopy extends Versioned<LogCopy> {
+  readonly stored: StoredCopy;
+}
 
 const partBytes = 8 * 1024 * 1024;
 const readBytes = 1024 * 1024;
-const maxAppends = 1_000;
-const noCopy = {
-  copiedAtMs: 0,
-  sequence: 0,
-  startOffset: offset(0),
-  endOffset: offset(0),
-  parts: [],
-};
 
 export class LogCopier {
+  readonly #context: CopierContext;
   readonly #replica: Partition;
-  readonly #epoch: LeaderEpoch;
-  readonly #stored: StoredLog;
-  readonly #clock: Clock;
-  #last: LogCopy | undefined;
-  /** When `#last` was last known to match the log. */
-  #currentAtMs = -Infinity;
-  #appends = 0;
+  readonly #leadership: Leadership;
+  readonly #truncationCount: number;
+  #isFinal = false;
+  #current: OpenCopy | undefined;
+  /** A fresh copy that was made in the background, or its promise. */
+  #renewal: OpenCopy | Promise<void> | undefined;
 
-  constructor(replica: Partition, epoch: LeaderEpoch, stored: StoredLog, clock: Clock) {
+  constructor(context: CopierContext, replica: Partition, leadership: Leadership) {
+    this.#context = context;
     this.#replica = replica;
-    this.#epoch = epoch;
-    this.#stored = stored;
-    this.#clock = clock;
+    this.#leadership = leadership;
+    this.#truncationCount = replica.truncationCount;
   }
 
-  /** Updates the copy if the log has changed and the topic's upload interval has passed. */
-  async copyIfDue(settings: TopicSettings): Promise<void> {
-    const startedMs = this.#clock.now();
-    if (startedMs - this.#currentAtMs < settings.uploadIntervalMs) return;
-    if (
-      this.#last?.endOffset !== this.#stableEnd() ||
-      this.#last.startOffset !== this.#replica.logStartOffset
-    )
-      await this.#copy(settings);
-    this.#currentAtMs = startedMs;
+  /** Brings a copy up to the last stable offset. Make one call at a time. */
+  async copy(request: StoreLogRequest): Promise<StoredRange> {
+    const known = await this.#choose(request);
+    // After a failure, the index may have been written or not.
+    this.#current = undefined;
+    const isNamed = known?.stored.name === request.previous;
+    const currentAtMs = Math.max(known?.value.copiedAtMs ?? 0, isNamed ? request.previousAtMs : 0);
+    const times = { nowMs: this.#context.clock.wall(), currentAtMs };
+    const verdict = known && judgeCopy(known.value, this.#describeLog(), times);
+    const base =
+      known === undefined || verdict === 'replace' ? this.#begin(request.sequence) : known;
+    const { small, large } = this.#context.slots;
+    const bytes = await this.#replica.log.bytesBetween(this.#nextOffset(base), this.#stableEnd());
+    const copy = await (bytes <= readBytes ? small : large).run(() => this.#extend(base));
+    this.#current = copy;
+    if (verdict === 'renew' && sequenceOf(copy.stored.name) < request.sequence)
+      this.#renewal ??= this.#renew(request.sequence);
+    const { startOffset, endOffset } = copy.value;
+    return { copy: copy.stored.name, startOffset, endOffset };
   }
 
-  async #copy(settings: TopicSettings): Promise<void> {
-    const { index } = this.#stored;
-    // The claim stops earlier leaders and timed-out writes, whose parts can then be removed.
-    const claimed = await index.update(this.#epoch, (previous) => ({
-      ...(previous ?? noCopy),
-      sequence: (previous?.sequence ?? 0) + 1,
-    }));
-    await this.#stored.removeUnlisted(claimed);
-    const canAppend = this.#canAppend(claimed, settings);
-    const startOffset = this.#replica.logStartOffset;
-    const parts: LogPart[] = canAppend ? [...claimed.parts] : [];
-    for await (const batches of this.#readParts(canAppend ? claimed.endOffset : startOffset))
-      parts.push(await this.#stored.writePart(claimed, batches));
-    const endOffset = parts.at(-1)?.endOffset ?? startOffset;
-    const copiedAtMs = Math.floor(this.#clock.wall());
-    this.#last = await index.update(this.#epoch, () => ({
-      ...claimed,
-      startOffset,
-      endOffset,
-      parts,
+  /** At shutdown: appends the last committed records, although the replica may have stopped leading. */
+  async copyTail(): Promise<void> {
+    const current = this.#current;
+    if (current === undefined || this.#replica.truncationCount !== this.#truncationCount) return;
+    this.#isFinal = true;
+    await this.#context.slots.small.run(() => this.#extend(current));
+  }
+
+  /** Returns the newest copy that cannot have become garbage. */
+  async #choose({
+    previous,
+    sequence,
+    isThorough,
+  }: StoreLogRequest): Promise<OpenCopy | undefined> {
+    if (this.#renewal !== undefined && !(this.#renewal instanceof Promise)) {
+      const renewed = this.#renewal;
+      this.#renewal = undefined;
+      if (sequenceOf(renewed.stored.name) > sequenceOf(this.#current?.stored.name ?? '0'))
+        this.#current = renewed;
+    }
+    const own = this.#current?.stored.name ?? '0';
+    const isNewer =
+      previous === '' ? sequenceOf(own) === sequence : sequenceOf(own) > sequenceOf(previous);
+    if (isNewer || (own === previous && !isThorough)) return this.#current;
+    return previous === '' ? undefined : this.#context.slots.small.run(() => this.#open(previous));
+  }
+
+  /** Resolves to undefined if the copy is damaged, so that a fresh one takes its place. */
+  async #open(name: string): Promise<OpenCopy | undefined> {
+    const stored = this.#context.bucket.copy(name);
+    const index = await stored.readIndex().catch(onDamage(() => undefined));
+    const keys = await stored.keys();
+    const isWhole = index?.value.parts.every((part) => keys.has(stored.keyOf(part)));
+    return index !== undefined && isWhole === true ? { ...index, stored } : undefined;
+  }
+
+  #begin(sequence: number): OpenCopy {
+    const { bucket, clock, random } = this.#context;
+    const { leaderEpoch, uncleanEpoch, startOffset: start, bytes: logBytes } = this.#describeLog();
+    const [nowMs, startOffset] = [Math.floor(clock.wall()), offset(start)];
+    const times = { beganAtMs: nowMs, copiedAtMs: nowMs };
+    const range = { startOffset, endOffset: startOffset, epochs: [], parts: [] };
+    return {
+      stored: bucket.newCopy(sequence, random.uuid().slice(0, 8), this.#replica),
+      value: { ...times, ...range, leaderEpoch, uncleanEpoch, logBytes },
+      version: null,
+    };
+  }
+
+  /** A failure is left to the next point, which asks again. */
+  async #renew(sequence: number): Promise<void> {
+    this.#renewal = await this.#context.slots.renewals
+      .run(async () => this.#extend(this.#begin(sequence)))
+      .catch(() => undefined);
+  }
+
+  async #extend(copy: OpenCopy): Promise<OpenCopy> {
+    const { stored, value, version } = copy;
+    const copiedAtMs = Math.floor(this.#context.clock.wall());
+    const from = this.#nextOffset(copy);
+    const parts: LogPart[] = [];
+    for await (const batches of this.#readParts(from)) parts.push(await stored.writePart(batches));
+    const endOffset = parts.at(-1)?.endOffset ?? from;
+    if (version !== null && endOffset === value.endOffset) return copy;
+    const index: LogCopy = {
+      ...value,
       copiedAtMs,
-    }));
-    this.#appends = canAppend ? this.#appends + 1 : 0;
+      endOffset,
+      leaderEpoch: this.#leadership.epoch,
+      logBytes: version === null ? value.logBytes : undefined,
+      epochs: this.#replica.log.history,
+      parts: [...value.parts, ...parts],
+    };
+    return { stored, ...(await stored.writeIndex(index, version)) };
   }
 
-  #canAppend(
-    { copiedAtMs, startOffset, parts }: LogCopy,
-    { deleteRetentionMs }: TopicSettings,
-  ): boolean {
-    return (
-      copiedAtMs === this.#last?.copiedAtMs &&
-      startOffset === this.#replica.logStartOffset &&
-      // If a tombstone came and went meanwhile, the copy would keep the deleted key forever.
-      this.#clock.now() - this.#currentAtMs < deleteRetentionMs / 2 &&
-      this.#appends < maxAppends &&
-      parts.reduce((sum, { bytes }) => sum + bytes, 0) <= 2 * this.#replica.log.bytes
-    );
+  #nextOffset({ value }: OpenCopy): Offset {
+    return offset(Math.max(value.endOffset, this.#replica.logStartOffset));
   }
 
   /**
@@ -102,6 +175,7 @@ export class LogCopier {
     const pending: Buffer[] = [];
     let isAtEnd = from >= this.#stableEnd();
     for (let next = from; !isAtEnd; ) {
+      await yieldToEventLoop(this.#context.clock);
       const below = this.#stableEnd();
       const read = await this.#replica.log.borrow(next, {
         maxBytes: readBytes,
@@ -118,15 +192,25 @@ export class LogCopier {
     }
   }
 
-  /** Throws while the end is unknown, so that a complete copy is never replaced by a shorter one. */
+  #describeLog(): CopiedLog {
+    const { topicId, partition, logStartOffset, log } = this.#replica;
+    const image = this.#context.image();
+    return {
+      leaderEpoch: this.#leadership.epoch,
+      uncleanEpoch: partitionOf(image, topicId, partition)?.uncleanEpoch ?? 0,
+      startOffset: logStartOffset,
+      stableEnd: this.#stableEnd(),
+      bytes: log.bytes,
+      deleteRetentionMs: image.topics.get(topicId)?.settings.deleteRetentionMs ?? 0,
+      backupRetentionMs: this.#context.retentionMs,
+    };
+  }
+
+  /** Throws while the end is unknown. */
   #stableEnd(): Offset {
     const { leadership, isHighWatermarkCurrent, log, lastStableOffset } = this.#replica;
-    if (
-      leadership?.epoch === this.#epoch &&
-      isHighWatermarkCurrent &&
-      log.lastStableOffset !== undefined
-    )
-      return lastStableOffset;
+    const isLeading = leadership === this.#leadership && isHighWatermarkCurrent;
+    if ((isLeading || this.#isFinal) && log.lastStableOffset !== undefined) return lastStableOffset;
     throw new HighwaterError('NOT_LEADER', 'the partition is changing its leader');
   }
 }

@@ -1,191 +1,261 @@
-/** Chooses the backup to restore, and finds out what it holds and lacks. Never writes to the bucket. */
-import type {
+/** Chooses a recovery point, and finds out what the bucket holds and lacks of it. Never writes. */
+import {
+  type Catalog,
+  type LogRange,
   MetadataCopy,
-  OffsetCopy,
-  TopicCopy,
+  type OffsetCopy,
+  type PointEntry,
+  PointRoot,
+  ProgressCopy,
+  type TopicCopy,
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
+import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
+import { groupsTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
-import { readTopicSettings } from '../../proto/model/topic-settings.ts';
+import { offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
-import { listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
+import type { StoredBlock } from '../queue/core/share-partition.ts';
+import { parseShareKey, type ShareId, type SharePosition } from '../queue/core/share-store.ts';
+import { archiveName, listManifests } from '../tiering/partition-bucket.ts';
 import {
   type ArchivedLog,
   describeOffsets,
   emptyArchive,
   onDamage,
-  openCompactedLog,
-  openTieredLog,
+  openLog,
 } from './archived-log.ts';
-import { ClusterBackup } from './cluster-backup.ts';
+import type { BackupBucket } from './backup-bucket.ts';
+import { type Point, rangeKey } from './core/recovery-point.ts';
+
+/** A point by its number, or the last one that was completed by a time. */
+export type PointChoice = { readonly sequence: number } | { readonly timeMs: number };
 
 export interface SourceQuery {
-  /** Needed only if several backups match. */
-  readonly clusterId: string | undefined;
-  /** The name or ID of one topic, which may have been deleted. Undefined selects the whole cluster. */
+  /** The name or ID of one topic. Undefined selects the whole cluster. */
   readonly topic: string | undefined;
-  /** The cluster that is being restored, which may already write its own backup to the bucket. */
-  readonly targetClusterId: string;
+  /** Leaves out the records that were uploaded after the point. */
+  readonly isExact: boolean;
 }
 
 export interface RestoreSource {
-  readonly clusterId: string;
+  readonly point: Point;
   readonly metadata: MetadataCopy;
+  /** By name. */
   readonly topics: readonly SourceTopic[];
   /** Objects that should exist, but are missing or unreadable. */
   readonly damage: readonly string[];
-  /** What was never uploaded. */
-  readonly omissions: readonly string[];
 }
 
 export interface SourceTopic extends TopicCopy {
-  /** By partition. Empty if the topic's records were not uploaded. */
+  readonly tierEpoch: number;
+  /** By partition. Empty if the topic's records are not backed up. */
   readonly logs: readonly ArchivedLog[];
   readonly offsets: readonly OffsetCopy[];
+  readonly shares: readonly SourceShare[];
   readonly isDamaged: boolean;
 }
 
-interface Candidate {
-  readonly backup: ClusterBackup;
-  readonly metadata: MetadataCopy;
-  readonly topics: readonly TopicCopy[];
+/** One queue's progress through one partition. */
+export interface SourceShare extends ShareId {
+  readonly position: SharePosition;
+  readonly blocks: readonly StoredBlock[];
 }
 
-const concurrentPartitions = 16;
+const concurrentPartitions = 32;
 
-export async function openRestoreSource(
-  store: ObjectStore,
-  query: SourceQuery,
-): Promise<RestoreSource> {
-  const { backup, metadata, topics: selected } = await chooseBackup(store, query);
-  const damage: string[] = [];
-  const omissions = query.topic === undefined ? await findUnlistedTopics(backup, metadata) : [];
-  const offsets: (readonly OffsetCopy[])[] = [];
-  for await (const copy of backup.allOffsets())
-    offsets.push(
-      (
-        await copy
-          .read()
-          .catch(onDamage((message) => damage.push(`the offsets of some groups: ${message}`)))
-      )?.offsets ?? [],
-    );
-  const offsetsByTopic = groupBy(offsets.flat(), ({ topicId }) => topicId);
-  const topics: SourceTopic[] = [];
-  for (const topic of selected) {
-    const knownDamage = damage.length;
-    const logs = await openLogs(backup, topic, { damage, omissions });
-    const partitions = Math.max(topic.partitions, logs.length);
-    topics.push({
-      ...topic,
-      partitions,
-      logs,
-      offsets: offsetsByTopic.get(topic.topicId) ?? [],
-      isDamaged: damage.length > knownDamage,
-    });
-  }
-  return { clusterId: backup.clusterId, metadata, topics, damage, omissions };
-}
-
-async function chooseBackup(
-  store: ObjectStore,
-  { clusterId, topic, targetClusterId }: SourceQuery,
-): Promise<Candidate> {
-  const candidates: Candidate[] = [];
-  for (const backup of await ClusterBackup.list(store)) {
-    const isOwn = topic === undefined && backup.clusterId === targetClusterId;
-    if (clusterId === undefined ? isOwn : backup.clusterId !== clusterId) continue;
-    const metadata = await backup.metadata.read();
-    if (metadata === undefined) continue;
-    const topics = selectTopics(metadata, topic);
-    if (topics.length > 0 || (topic === undefined && metadata.records.length > 0))
-      candidates.push({ backup, metadata, topics });
-  }
-  const [only, ...others] = candidates;
-  if (only === undefined) {
-    const cluster = clusterId === undefined ? 'another cluster' : `cluster ${clusterId}`;
-    const subject = topic === undefined ? cluster : `topic "${topic}"`;
-    throw new HighwaterError(
-      'INVALID_REQUEST',
-      `${store.url} has no backup of ${subject}; run "highwater storage verify --quick" to see its contents`,
-    );
-  }
-  if (others.length === 0) return only;
-  const choices = candidates.map(
-    ({ backup, metadata }) =>
-      `${backup.clusterId} (${new Date(metadata.copiedAtMs).toISOString()})`,
-  );
+/** Resolves to the catalog of a bucket that has at least one recovery point. */
+export async function readCatalog(
+  bucket: BackupBucket,
+): Promise<Catalog & { readonly damage?: string | undefined }> {
+  const stored = await bucket.readCatalog();
+  if (stored !== undefined && stored.value.points.length > 0)
+    return { ...stored.value, damage: stored.damage };
   throw new HighwaterError(
     'INVALID_REQUEST',
-    `${store.url} has backups of several clusters; choose one with --cluster: ${choices.join(', ')}`,
+    `${bucket.store.url} has no recovery point, so nothing can be restored from it; check the URL, or run "highwater backup now" on its cluster`,
   );
 }
 
-/** A name means the existing topic, or else the last one deleted, because the copy lists them in that order. */
-function selectTopics({ topics }: MetadataCopy, wanted: string | undefined): TopicCopy[] {
-  if (wanted !== undefined)
-    return topics.filter(({ name, topicId }) => name === wanted || topicId === wanted).slice(0, 1);
-  return existingTopics(topics);
+export function findPoint({ points }: Catalog, choice: PointChoice): PointEntry {
+  const found = points.findLast((point) =>
+    'sequence' in choice
+      ? point.sequence === choice.sequence
+      : point.completedAtMs <= choice.timeMs,
+  );
+  if (found !== undefined) return found;
+  const wanted =
+    'sequence' in choice
+      ? choice.sequence
+      : `at or before ${new Date(choice.timeMs).toISOString()}`;
+  throw new HighwaterError(
+    'INVALID_REQUEST',
+    `there is no recovery point ${wanted}; run "highwater backup list" to see which there are`,
+  );
 }
 
-/** The topics that the cluster had when its metadata was copied, by name. */
-export function existingTopics(topics: readonly TopicCopy[]): TopicCopy[] {
-  return topics
-    .filter(({ deletedAtMs, isLost }) => deletedAtMs === undefined && !isLost)
-    .sort((a, b) => (a.name < b.name ? -1 : 1));
+export function describePoint({ sequence, completedAtMs }: PointEntry): string {
+  return `recovery point ${sequence} of ${new Date(completedAtMs).toISOString()}`;
 }
 
-async function findUnlistedTopics(
-  { store, clusterId }: ClusterBackup,
-  { topics }: MetadataCopy,
-): Promise<string[]> {
-  const listed = new Set(topics.map(({ topicId }) => topicId));
-  const omissions: string[] = [];
-  for await (const key of listManifests(store, (topicId) => !listed.has(topicId))) {
-    if (key.partition !== 0) continue;
-    // An unreadable manifest may belong to any cluster.
-    const stored = await new PartitionBucket(store, key)
-      .readManifest()
-      .catch(onDamage(() => undefined));
-    if (stored?.manifest.clusterId === clusterId && stored.manifest.deletedAtMs === undefined)
-      omissions.push(`topic ${key.topicId}, which was created after the last copy of the metadata`);
+/** Finds the last point that has a topic, which may since have been deleted. */
+export async function findPointWith(
+  bucket: BackupBucket,
+  { points }: Catalog,
+  topic: string,
+): Promise<PointEntry> {
+  for (const [index, entry] of [...points.entries()].reverse()) {
+    if (entry.metadataSequence === points[index + 1]?.metadataSequence) continue;
+    const read = async () =>
+      bucket.readPage(MetadataCopy, (await bucket.readPage(PointRoot, entry.page)).metadata);
+    const metadata = await read().catch(onDamage(() => undefined));
+    // An unreadable point may have the topic, so it must be reported instead of passed over.
+    if (metadata === undefined || selectTopics(metadata, topic).length > 0) return entry;
   }
-  return omissions;
+  throw new HighwaterError(
+    'UNKNOWN_TOPIC',
+    `no recovery point in ${bucket.store.url} has a topic "${topic}"`,
+  );
+}
+
+/** Throws CORRUPT_LOG if the point's own pages are unreadable. Other damage is listed. */
+export async function openSource(
+  bucket: BackupBucket,
+  entry: PointEntry,
+  query: SourceQuery,
+): Promise<RestoreSource> {
+  const point = await bucket.readPoint(entry);
+  const metadata = await bucket.readPage(MetadataCopy, point.root.metadata);
+  const selected = selectTopics(metadata, query.topic);
+  if (query.topic !== undefined && selected.length === 0)
+    throw new HighwaterError(
+      'UNKNOWN_TOPIC',
+      `${describePoint(entry)} has no topic "${query.topic}"`,
+    );
+  const damage: string[] = [];
+  const { offsets, shares } = await readProgress(bucket, point, damage);
+  const topics: SourceTopic[] = [];
+  await forEachConcurrent(selected, 8, async (topic) => {
+    const { topicId } = topic;
+    const ranges = await findRanges(bucket, point, topic, query.isExact);
+    const { logs, problems } = await openLogs(bucket, topic, ranges, query.isExact);
+    for (const problem of problems) damage.push(problem);
+    topics.push({
+      ...topic,
+      logs,
+      partitions: Math.max(topic.partitions, logs.length),
+      tierEpoch: ranges[0]?.tierEpoch ?? 0,
+      offsets: offsets.get(topicId) ?? [],
+      shares: shares.get(topicId) ?? [],
+      isDamaged: problems.length > 0,
+    });
+  });
+  return {
+    point,
+    metadata,
+    damage: damage.sort(),
+    topics: topics.sort((a, b) => (a.name < b.name ? -1 : 1)),
+  };
+}
+
+/** Advises on a point to use instead of a damaged one. `check` lists the problems of a point. */
+export async function offerEarlierPoint(
+  { points }: Catalog,
+  damaged: PointEntry,
+  check: (entry: PointEntry) => Promise<readonly string[]>,
+): Promise<string> {
+  const earlier = points.filter(({ sequence }) => sequence < damaged.sequence).reverse();
+  // The steps double, because neighbors share most of their objects.
+  const candidates = earlier.filter(
+    (_, index) => index < 4 || Number.isInteger(Math.log2(index)) || index === earlier.length - 1,
+  );
+  for (const entry of candidates) {
+    const problems = await check(entry).catch((error: unknown) => {
+      if (error instanceof HighwaterError && ['CORRUPT_LOG', 'UNKNOWN_TOPIC'].includes(error.code))
+        return [error.message];
+      throw error;
+    });
+    if (problems.length === 0)
+      return `use the intact ${describePoint(entry)} with --at ${entry.sequence}`;
+  }
+  return 'put back the damaged objects, since no earlier point was found without damage';
+}
+
+function selectTopics({ topics }: MetadataCopy, wanted: string | undefined): readonly TopicCopy[] {
+  return wanted === undefined
+    ? topics
+    : topics.filter(({ name, topicId }) => name === wanted || topicId === wanted).slice(0, 1);
+}
+
+async function readProgress(bucket: BackupBucket, { root }: Point, damage: string[]) {
+  const copies: ProgressCopy[] = [];
+  await forEachConcurrent(root.shards.entries(), 4, async ([index, { topic, page }]) => {
+    const subject =
+      topic === groupsTopic ? 'the offsets of some groups' : 'the progress of some queues';
+    const report = onDamage((message) => damage.push(`${subject}: ${message}`));
+    const copy = page === '' ? undefined : await bucket.readPage(ProgressCopy, page).catch(report);
+    copies[index] = copy ?? { offsets: [], shares: [], blocks: [] };
+  });
+  const blocks = groupBy(
+    copies.flatMap((copy) => copy.blocks),
+    ({ share }) => share,
+  );
+  const shares = copies
+    .flatMap((copy) => copy.shares)
+    .flatMap(({ share, position }): SourceShare[] => {
+      const stored = (blocks.get(share) ?? []).map(({ block, value }) => ({
+        block,
+        ...ShareBlockValue.decode(value),
+      }));
+      return position === undefined ? [] : [{ ...parseShareKey(share), position, blocks: stored }];
+    });
+  return {
+    offsets: groupBy(
+      copies.flatMap((copy) => copy.offsets),
+      ({ topicId }) => topicId,
+    ),
+    shares: groupBy(shares, ({ topicId }) => topicId),
+  };
+}
+
+/** The point's ranges by partition, and empty ones for tiered partitions that were added later. */
+async function findRanges(
+  { store }: BackupBucket,
+  point: Point,
+  { topicId, partitions }: TopicCopy,
+  isExact: boolean,
+): Promise<LogRange[]> {
+  const ranges = Array.from({ length: partitions }).flatMap(
+    (_, index) => point.ranges.get(rangeKey({ topicId, partition: partitionNumber(index) })) ?? [],
+  );
+  const [first] = ranges;
+  if (isExact || first?.copy !== '') return ranges;
+  const uploaded = new Set<number>();
+  for await (const { partition } of listManifests(store, archiveName(first)))
+    uploaded.add(partition);
+  const empty = { startOffset: offset(0), endOffset: offset(0) };
+  while (uploaded.has(ranges.length))
+    ranges.push({ ...first, ...empty, partition: partitionNumber(ranges.length) });
+  return ranges;
 }
 
 async function openLogs(
-  backup: ClusterBackup,
-  topic: TopicCopy,
-  { damage, omissions }: Record<'damage' | 'omissions', string[]>,
-): Promise<ArchivedLog[]> {
-  const { topicId, name } = topic;
-  const { remoteStorage, isTiered } = readTopicSettings(topic.config, topic.defaults);
-  if (!remoteStorage) {
-    omissions.push(`the records of "${name}", which does not have remote.storage.enable`);
-    return [];
-  }
-  // Partitions may have been added since the metadata was copied.
-  let length = topic.partitions;
-  for await (const { partition } of listManifests(backup.store, (id) => id === topicId))
-    length = Math.max(length, partition + 1);
-  const logs = Array.from({ length }, () => emptyArchive);
-  await forEachConcurrent(logs.keys(), concurrentPartitions, async (index) => {
-    const key = { topicId, partition: partitionNumber(index) };
-    const open = async (): Promise<void> => {
-      const log = await (isTiered
-        ? openTieredLog(backup.store, key)
-        : openCompactedLog(backup, key));
-      if (log === undefined)
-        return void omissions.push(`the records of ${name}/${index}, of which the bucket has none`);
-      logs[index] = log;
-      for (const object of log.objects)
-        if (!object.isPresent)
-          damage.push(`${describeOffsets(object)} of ${name}/${index}: ${object.key} is missing`);
-    };
-    await open().catch(
-      onDamage((message) => damage.push(`the records of ${name}/${index}: ${message}`)),
-    );
+  bucket: BackupBucket,
+  { name }: TopicCopy,
+  ranges: readonly LogRange[],
+  isExact: boolean,
+) {
+  const logs: ArchivedLog[] = [];
+  const problems: string[] = [];
+  await forEachConcurrent(ranges, concurrentPartitions, async (range) => {
+    const subject = `${name}/${range.partition}`;
+    const report = onDamage((message) => problems.push(`the records of ${subject}: ${message}`));
+    const log = (await openLog(bucket, range, isExact).catch(report)) ?? emptyArchive;
+    logs[range.partition] = log;
+    for (const object of log.objects)
+      if (!object.isPresent)
+        problems.push(`${describeOffsets(object)} of ${subject}: object ${object.key} is missing`);
   });
-  return logs;
+  return { logs, problems };
 }

@@ -2,34 +2,67 @@
  * Rebuilds topics in a running cluster. This runs in the operator's process and with the operator's
  * access to the bucket, so no broker ever opens a URL that a client has supplied.
  *
- * A topic is created with a guard that keeps producers out. It gets its records, then its groups'
- * offsets, and finally loses the guard. Each step can be repeated, so a restore can be resumed.
+ * Topics are created with a guard that keeps producers out, and a mark that names the recovery point.
+ * They lose their guards only once all have their records, and all groups and queues their positions.
+ * Each step can be repeated, so a restore that stops for any reason can be resumed.
  */
-import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
-import type { Takeover } from '../../proto/generated/highwater/v1/admin.ts';
+import type {
+  Catalog,
+  OffsetCopy,
+  PointEntry,
+} from '../../proto/generated/highwater/backup/v1/copies.ts';
+import type { MetadataRecord } from '../../proto/metadata/records.ts';
+import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
-import { partitionNumber, type TopicId, type TopicIdPartition } from '../../proto/model/ids.ts';
-import { type Offset, offset } from '../../proto/model/offset.ts';
-import { restoreGuard } from '../../proto/model/restore.ts';
-import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
-import { explicitTopicSetting, readTopicSettings } from '../../proto/model/topic-settings.ts';
+import {
+  type ClusterId,
+  partitionNumber,
+  type TopicId,
+  type TopicIdPartition,
+} from '../../proto/model/ids.ts';
+import type { Offset } from '../../proto/model/offset.ts';
+import { isRestoring, parseRestoreOrigin } from '../../proto/model/restore.ts';
+import { explicitTopicSetting, readTopicSetting } from '../../proto/model/topic-settings.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
+import { type RestoredProgress, toRestoredParts } from '../queue/core/restored-progress.ts';
 import {
   type ArchivedLog,
   type ArchivedObject,
   describeOffsets,
+  downloadGroups,
   onDamage,
 } from './archived-log.ts';
+import type { BackupBucket } from './backup-bucket.ts';
+import { restoredLockEpoch } from './core/catalog.ts';
 import { Replay } from './core/replay.ts';
-import type { RestoreSource, SourceTopic } from './restore-source.ts';
+import {
+  type ExistingTopic,
+  isRebuilt,
+  type NewTopic,
+  planTopics,
+  type TopicPlan,
+} from './restore-plan.ts';
+import {
+  describePoint,
+  findPoint,
+  findPointWith,
+  offerEarlierPoint,
+  openSource,
+  type PointChoice,
+  type RestoreSource,
+  readCatalog,
+} from './restore-source.ts';
+import { checkOwnerIsGone, finishRestore, reopenManifest, takeOverBucket } from './takeover.ts';
 
 /** The cluster that is being restored. Every call retries across leader changes. */
 export interface RestoreTarget {
+  readonly clusterId: ClusterId;
   readonly machineCount: number;
-  findTopic(
-    name: string,
-  ): Promise<{ readonly topicId: TopicId; readonly guard: string } | undefined>;
+  listTopics(): Promise<ExistingTopic[]>;
+  /** The cluster that owns the target's own bucket. Undefined if it has none. */
+  bucketOwner(): Promise<string | undefined>;
   createTopic(topic: NewTopic, validateOnly: boolean): Promise<TopicId>;
   setGuard(topic: string, guard: string | undefined): Promise<void>;
   highWatermark(partition: TargetPartition): Promise<number>;
@@ -37,177 +70,230 @@ export interface RestoreTarget {
   deleteRecords(partition: TargetPartition, before: Offset): Promise<void>;
   /** Resolves to false, without committing, if the group has members. */
   commitOffsets(group: string, offsets: readonly OffsetCopy[]): Promise<boolean>;
-}
-
-export interface NewTopic {
-  readonly name: string;
-  readonly partitions: number;
-  readonly replicationFactor: number;
-  readonly config: ReadonlyMap<string, string>;
-  /** The defaults that the topic followed. Where the target's differ, it keeps these as its own. */
-  readonly defaults: ReadonlyMap<string, string>;
-  readonly takeover: Takeover | undefined;
+  /** Fails with GROUP_NOT_EMPTY while the queue has workers, and with UNKNOWN_QUEUE. */
+  restoreQueue(queue: string, partition: TargetPartition, part: RestoredProgress): Promise<void>;
+  /** Resolves once every active broker uses at least this epoch in lock tokens. */
+  raiseLockEpoch(epoch: number): Promise<void>;
+  restoreTopicDefaults(records: readonly MetadataRecord[], report: RestoreReport): Promise<void>;
+  /** Restores users, quotas, queues and settings. */
+  restoreSettings(records: readonly MetadataRecord[], report: RestoreReport): Promise<void>;
+  restoreAcls(records: readonly MetadataRecord[]): Promise<void>;
 }
 
 export interface TargetPartition extends TopicIdPartition {
   readonly topic: string;
 }
 
-export interface RestoreOptions {
-  /** A new name for the only topic. Its groups' offsets are then left out. */
+export interface RestoreReport {
+  /** Something differs from the backup, but no data is lost. */
+  readonly warn: (warning: string) => void;
+  /** Something in the backup is not restored. */
+  readonly miss: (loss: string) => void;
+}
+
+export interface RestoreOptions extends RestoreReport {
+  readonly clock: Clock;
+  readonly signal: AbortSignal;
+  /** The name or ID of one topic. Undefined restores the whole cluster. */
+  readonly topic: string | undefined;
+  /** Undefined selects the newest point, with the records that were uploaded after it. */
+  readonly at: PointChoice | undefined;
   readonly rename: string | undefined;
-  /** Topic settings that replace those in the backup. */
   readonly overrides: ReadonlyMap<string, string>;
-  /** Leaves tiered records in place. The source must be the target's own bucket. */
+  /** Passes the bucket to the target, whose `remote-storage` it must be. */
   readonly takesOver: boolean;
-  /** Skips missing and corrupt objects instead of failing. */
+  /** Takes over even from a cluster that is running. */
+  readonly isForced: boolean;
+  /** Moves the groups and queues of existing topics, and does nothing else. */
+  readonly isProgressOnly: boolean;
+  /** Finishes without whatever cannot be restored. */
   readonly acceptsLoss: boolean;
+  readonly note: (line: string) => void;
   /** Called with the size of each object that needs no more work. */
   onProgress(bytes: number): void;
-  /** Called with a description of something that could not be restored. */
-  onMissing(description: string): void;
 }
 
-export interface TopicPlan extends NewTopic {
-  readonly source: SourceTopic;
-  /** `skip` leaves an existing topic alone, and `create` makes an empty one. */
-  readonly action: 'copy' | 'take over' | 'create' | 'skip';
-  /** The ID of the topic that an interrupted restore left behind. */
-  readonly resumes: TopicId | undefined;
-  readonly offsets: readonly OffsetCopy[];
-  /** How many of the offsets were beyond the uploaded records, and are moved back to their end. */
-  readonly rewound: number;
+interface Preparation {
+  readonly bucket: BackupBucket;
+  readonly catalog: Catalog;
+  readonly source: RestoreSource;
+  readonly plans: readonly TopicPlan[];
 }
 
-const concurrency = 4;
+const concurrentCopies = 4;
+const concurrentCalls = 16;
 /** This many fit in one request even with the longest metadata. */
 const offsetsPerCommit = 500;
 
 export class Restore {
-  readonly #source: RestoreSource;
+  readonly source: RestoreSource;
+  readonly plans: readonly TopicPlan[];
+  readonly #bucket: BackupBucket;
+  readonly #catalog: Catalog;
   readonly #target: RestoreTarget;
   readonly #options: RestoreOptions;
+  #lossCount = 0;
 
-  constructor(source: RestoreSource, target: RestoreTarget, options: RestoreOptions) {
-    this.#source = source;
+  private constructor(preparation: Preparation, target: RestoreTarget, options: RestoreOptions) {
+    this.source = preparation.source;
+    this.plans = preparation.plans;
+    this.#bucket = preparation.bucket;
+    this.#catalog = preparation.catalog;
     this.#target = target;
     this.#options = options;
   }
 
-  /** Decides how to restore each topic, and has the cluster validate that. Changes nothing. */
-  async plan(): Promise<TopicPlan[]> {
-    const plans: TopicPlan[] = [];
-    for (const source of this.#source.topics) {
-      const plan = await this.#planTopic(source);
-      if (plan.action !== 'skip' && plan.resumes === undefined)
-        await this.#target.createTopic(plan, true);
-      plans.push(plan);
-    }
-    return plans;
+  /** Chooses a point, plans each topic, and has the cluster validate that. Changes nothing. */
+  static async prepare(
+    bucket: BackupBucket,
+    target: RestoreTarget,
+    options: RestoreOptions,
+  ): Promise<Restore> {
+    const { clusterId, machineCount } = target;
+    if (options.takesOver && !options.isForced)
+      await checkOwnerIsGone(bucket, { ...options, clusterId });
+    const catalog = await readCatalog(bucket);
+    const topics = await target.listTopics();
+    const entry = await choosePoint(bucket, catalog, { ...options, clusterId, topics });
+    const source = await openSource(bucket, entry, {
+      ...options,
+      isExact: options.at !== undefined,
+    }).catch(async (caught: unknown) => {
+      const { code, message } = HighwaterError.from(caught);
+      if (code !== 'CORRUPT_LOG') throw caught;
+      const advice = await adviseOn(bucket, catalog, entry, options);
+      throw new HighwaterError(code, `${describePoint(entry)} is damaged: ${message}; ${advice}`);
+    });
+    const isLastOfOwner = !catalog.points.some(
+      (later) => later.sequence > entry.sequence && later.clusterId !== clusterId,
+    );
+    const plans = planTopics(source, {
+      ...options,
+      clusterId,
+      machineCount,
+      existing: new Map(topics.map((topic) => [topic.name, topic])),
+      mayContinue:
+        options.takesOver &&
+        options.at === undefined &&
+        entry.clusterId !== clusterId &&
+        isLastOfOwner,
+    });
+    await validate(plans, target, options);
+    return new Restore({ bucket, catalog, source, plans }, target, options);
   }
 
-  async run(plans: readonly TopicPlan[], onRestored: (plan: TopicPlan) => void): Promise<void> {
-    const [damage] = this.#source.damage;
-    if (damage !== undefined) this.#checkLossAccepted(damage);
-    // Creating all topics first keeps clients from taking their names, or producer IDs, during a long copy.
-    const created = new Map<TopicPlan, TopicId>();
-    for (const plan of plans)
-      if (plan.action !== 'skip')
-        created.set(plan, plan.resumes ?? (await this.#target.createTopic(plan, false)));
-    for (const [plan, topicId] of created) {
-      await forEachConcurrent(plan.source.logs.entries(), concurrency, ([index, log]) => {
-        const partition = { topic: plan.name, topicId, partition: partitionNumber(index) };
-        return plan.action === 'copy'
-          ? this.#copy(log, partition)
-          : this.#confirmTakeover(log, partition);
-      });
-      await this.#commitOffsets(plan, topicId);
+  /** What is known to be missing before anything has been changed. */
+  get losses(): string[] {
+    const conflicts = this.plans.filter(({ action }) => action === 'conflict');
+    return [
+      ...this.source.damage,
+      ...conflicts.map(
+        ({ name }) =>
+          `topic "${name}", because this cluster has another topic of that name; stop its applications and delete it, or restore it with "highwater topic restore --as"`,
+      ),
+    ];
+  }
+
+  /** Says what to do about a damaged point. */
+  advise(): Promise<string> {
+    return adviseOn(this.#bucket, this.#catalog, this.source.point.entry, this.#options);
+  }
+
+  /** Resolves to the number of accepted losses. Rejects, leaving the topics guarded, if there are others. */
+  async run(): Promise<number> {
+    const { topic, isProgressOnly } = this.#options;
+    const isWhole = topic === undefined && !isProgressOnly;
+    const { records } = this.source.metadata;
+    const report = { warn: this.#options.warn, miss: (loss: string) => this.#miss(loss) };
+    this.#lossCount = this.losses.length;
+    await this.#checkLosses(this.source.damage.length > 0);
+    const lockEpoch = await this.#takeOver(isWhole);
+    if (isWhole && this.source.point.entry.clusterId !== this.#target.clusterId)
+      await this.#target.raiseLockEpoch(lockEpoch);
+    if (isWhole) await this.#target.restoreTopicDefaults(records, report);
+    const topicIds = await this.#createTopics();
+    await this.#restoreRecords(topicIds);
+    if (isWhole) await this.#target.restoreSettings(records, report);
+    for (const [plan, topicId] of topicIds) await this.#restoreProgress(plan, topicId);
+    await this.#checkLosses(false);
+    for (const plan of this.plans.filter(isRebuilt)) {
+      const guardIn = (config: ReadonlyMap<string, string>) =>
+        explicitTopicSetting(config, 'guard.lock');
       await this.#target.setGuard(
         plan.name,
-        explicitTopicSetting(this.#options.overrides, 'guard.lock') ??
-          explicitTopicSetting(plan.source.config, 'guard.lock'),
+        guardIn(this.#options.overrides) ?? guardIn(plan.source.config),
       );
-      onRestored(plan);
     }
+    // ACLs come last, because they let applications in.
+    if (isWhole) await this.#target.restoreAcls(records);
+    if (isWhole && this.#options.takesOver)
+      await finishRestore(this.#bucket, this.#target.clusterId);
+    return this.#lossCount;
   }
 
-  async #planTopic(source: SourceTopic): Promise<TopicPlan> {
-    const { rename, overrides } = this.#options;
-    const name = rename ?? source.name;
-    const guard = restoreGuard(source.topicId);
-    const existing = await this.#target.findTopic(name);
-    const takeover = this.#planTakeover(source);
-    let action: TopicPlan['action'] = source.logs.length === 0 ? 'create' : 'copy';
-    if (existing === undefined ? takeover !== undefined : existing.topicId === source.topicId)
-      action = 'take over';
-    if (existing !== undefined && existing.guard !== guard) action = 'skip';
-    const committed =
-      rename === undefined && action !== 'skip'
-        ? source.offsets.filter(({ partition }) => partition < source.partitions)
-        : [];
-    const endOf = ({ partition }: OffsetCopy): number => source.logs[partition]?.endOffset ?? 0;
-    return {
-      source,
-      name,
-      action,
-      takeover,
-      resumes: existing?.topicId,
-      partitions: source.partitions,
-      replicationFactor: Math.min(source.replicationFactor, this.#target.machineCount),
-      defaults: source.defaults,
-      config: new Map([
-        ...source.config,
-        ...overrides,
-        ...encodeTopicConfig({ 'guard.lock': guard }),
-      ]),
-      // New records reuse the lost offsets, and a group that stayed beyond them would skip those records.
-      offsets: committed.map((entry) => ({
-        ...entry,
-        offset: offset(Math.min(entry.offset, endOf(entry))),
-      })),
-      rewound: committed.filter((entry) => entry.offset > endOf(entry)).length,
-    };
+  /** Resolves to a lock epoch that no other cluster has used. */
+  async #takeOver(isWhole: boolean): Promise<number> {
+    const { clusterId } = this.#target;
+    const { owner, isRestoring: wasRestoring } = this.#catalog;
+    if (!this.#options.takesOver || (owner === clusterId && !isWhole))
+      return restoredLockEpoch(this.#catalog);
+    // A cluster that has been making its own points must not stop because of a later restore.
+    const pauses = isWhole && (owner !== clusterId || wasRestoring);
+    return (
+      await takeOverBucket(this.#bucket, { ...this.#options, clusterId, isRestoring: pauses })
+    ).lockEpoch;
   }
 
-  /** A topic is copied instead if its objects are damaged, about to be removed, or already taken over. */
-  #planTakeover({
-    topicId,
-    config,
-    defaults,
-    logs,
-    isDamaged,
-    deletedAtMs,
-  }: SourceTopic): Takeover | undefined {
-    if (
-      !this.#options.takesOver ||
-      !readTopicSettings(config, defaults).isTiered ||
-      isDamaged ||
-      deletedAtMs !== undefined
-    )
-      return undefined;
-    let leaderEpoch = 0;
-    let { nextProducerId } = this.#source.metadata;
-    for (const { manifest } of logs) {
-      if (manifest === undefined) continue;
-      if (manifest.clusterId !== this.#source.clusterId || manifest.deletedAtMs !== undefined)
-        return undefined;
-      leaderEpoch = Math.max(leaderEpoch, manifest.leaderEpoch);
-      nextProducerId = Math.max(nextProducerId, manifest.nextProducerId);
+  /** Creating all topics first keeps clients from taking their names, or producer IDs, during a long copy. */
+  async #createTopics(): Promise<Map<TopicPlan, TopicId>> {
+    const topicIds = new Map<TopicPlan, TopicId>();
+    for (const plan of this.plans.filter((each) => isRebuilt(each) || each.action === 'progress')) {
+      const { topicId, tierEpoch, logs } = plan.source;
+      if (plan.action === 'take over' && plan.existingId === undefined)
+        await forEachConcurrent(logs.entries(), concurrentCalls, ([index, { startOffset }]) =>
+          reopenManifest(
+            this.#bucket,
+            { topicId, tierEpoch, partition: partitionNumber(index) },
+            startOffset,
+          ),
+        );
+      topicIds.set(plan, plan.existingId ?? (await this.#target.createTopic(plan, false)));
     }
-    return { topicId, leaderEpoch, nextProducerId };
+    return topicIds;
+  }
+
+  async #restoreRecords(topicIds: ReadonlyMap<TopicPlan, TopicId>): Promise<void> {
+    const logsOf = (wanted: TopicPlan['action']) =>
+      [...topicIds].flatMap(([{ action, name: topic, source }, topicId]) =>
+        action === wanted
+          ? source.logs.map((log, index) => ({
+              log,
+              target: { topic, topicId, partition: partitionNumber(index) },
+            }))
+          : [],
+      );
+    await forEachConcurrent(logsOf('take over'), concurrentCalls, ({ log, target }) =>
+      this.#confirmTakeover(log, target),
+    );
+    await forEachConcurrent(logsOf('copy'), concurrentCopies, ({ log, target }) =>
+      this.#copy(log, target),
+    );
   }
 
   async #copy(log: ArchivedLog, partition: TargetPartition): Promise<void> {
     const restoredEnd = await this.#target.highWatermark(partition);
     const replay = new Replay(restoredEnd);
-    const append = async (buffers: readonly Buffer[], end: Offset): Promise<void> => {
-      for (const batches of replay.requests(buffers, end))
+    const append = async (buffers: readonly Buffer[], end: number): Promise<void> => {
+      for (const batches of replay.requests(buffers, Math.min(end, log.endOffset)))
         await this.#target.append(partition, batches);
     };
-    for (const object of log.objects) {
-      if (object.isPresent && object.endOffset > restoredEnd)
-        await append(await this.#read(object, partition), object.endOffset);
-      this.#options.onProgress(object.bytes);
+    for (const group of downloadGroups(log.objects)) {
+      const wanted = group.filter(
+        ({ isPresent, endOffset }) => isPresent && endOffset > restoredEnd,
+      );
+      const buffers = await Promise.all(wanted.map((object) => this.#read(object, partition)));
+      await append(buffers.flat(), wanted.at(-1)?.endOffset ?? 0);
+      for (const { bytes } of group) this.#options.onProgress(bytes);
     }
     await append([], log.endOffset);
     if (log.startOffset > 0) await this.#target.deleteRecords(partition, log.startOffset);
@@ -219,8 +305,13 @@ export class Restore {
   ): Promise<readonly Buffer[]> {
     const skip = (message: string): void => {
       const loss = `${describeOffsets(object)} of ${topic}/${partition}: ${message}`;
-      this.#checkLossAccepted(loss);
-      this.#options.onMissing(loss);
+      // A resumed restore could not fill the gap.
+      if (!this.#options.acceptsLoss)
+        throw new HighwaterError(
+          'CORRUPT_LOG',
+          `cannot restore ${loss}; put the object back, or add --accept-loss to restore the rest. "highwater storage verify" looks for an intact recovery point`,
+        );
+      this.#miss(loss);
     };
     return (await object.read().catch(onDamage(skip))) ?? [];
   }
@@ -235,30 +326,126 @@ export class Restore {
       );
   }
 
-  #commitOffsets({ name, offsets }: TopicPlan, topicId: TopicId): Promise<void> {
+  async #restoreProgress(
+    { name: topic, offsets, shares }: TopicPlan,
+    topicId: TopicId,
+  ): Promise<void> {
     const byGroup = groupBy(
       offsets.map((entry) => ({ ...entry, topicId })),
       ({ group }) => group,
     );
-    return forEachConcurrent(byGroup, concurrency, async ([group, entries]) => {
-      let isAccepted = true;
-      for (let at = 0; isAccepted && at < entries.length; at += offsetsPerCommit)
-        isAccepted = await this.#target.commitOffsets(
-          group,
-          entries.slice(at, at + offsetsPerCommit),
-        );
-      if (!isAccepted)
-        this.#options.onMissing(
-          `the offsets of group "${group}" in "${name}", because the group has members; stop them and run "highwater group reset"`,
-        );
+    await forEachConcurrent(byGroup, concurrentCalls, async ([group, entries]) => {
+      while (entries.length > 0)
+        if (!(await this.#target.commitOffsets(group, entries.splice(0, offsetsPerCommit))))
+          return this.#miss(
+            `the offsets of group "${group}" in "${topic}", because the group has members; stop them`,
+          );
     });
+    const refusals = new Map<string, HighwaterError>();
+    await forEachConcurrent(
+      shares,
+      concurrentCalls,
+      async ({ queue, partition, position, blocks }) => {
+        try {
+          for (const part of refusals.has(queue) ? [] : toRestoredParts(position, blocks))
+            await this.#target.restoreQueue(queue, { topic, topicId, partition }, part);
+        } catch (caught) {
+          const error = HighwaterError.from(caught);
+          if (
+            error.code !== 'UNKNOWN_QUEUE' &&
+            error.code !== 'GROUP_NOT_EMPTY' &&
+            !isOverStateQuota(error)
+          )
+            throw caught;
+          refusals.set(queue, error);
+        }
+      },
+    );
+    for (const [queue, { code, message }] of refusals)
+      if (code === 'UNKNOWN_QUEUE')
+        this.#options.warn(
+          `queue "${queue}" does not exist here, so its progress in "${topic}" is left out`,
+        );
+      else this.#miss(`the progress of queue "${queue}" in "${topic}": ${message}`);
   }
 
-  #checkLossAccepted(loss: string): void {
-    if (!this.#options.acceptsLoss)
-      throw new HighwaterError(
-        'CORRUPT_LOG',
-        `cannot restore ${loss}; repair the bucket, or run again with --accept-loss to restore the rest`,
-      );
+  #miss(loss: string): void {
+    this.#lossCount++;
+    this.#options.miss(loss);
   }
+
+  async #checkLosses(isDamaged: boolean): Promise<void> {
+    if (this.#lossCount === 0 || this.#options.acceptsLoss) return;
+    const fix = isDamaged ? await this.advise() : 'deal with that and run the command again';
+    throw new HighwaterError(
+      isDamaged ? 'CORRUPT_LOG' : 'INVALID_REQUEST',
+      `what is listed as missing cannot be restored; ${fix}, or add --accept-loss to do without it`,
+    );
+  }
+}
+
+/**
+ * An interrupted restore continues from its point. Outputs from an older point than the offsets would
+ * make consumers skip work. A new cluster's own points are passed over, since they lack the old data.
+ */
+async function choosePoint(
+  bucket: BackupBucket,
+  catalog: Catalog,
+  {
+    at,
+    topic,
+    rename,
+    clusterId,
+    topics,
+  }: RestoreOptions & { readonly clusterId: ClusterId; readonly topics: readonly ExistingTopic[] },
+): Promise<PointEntry> {
+  if (at !== undefined) return findPoint(catalog, at);
+  for (const { name, guard, origin } of topics) {
+    const { topicId, sequence } = parseRestoreOrigin(origin);
+    const isWanted =
+      topic === undefined ||
+      name === (rename ?? topic) ||
+      (rename === undefined && topicId === topic);
+    const entry =
+      isWanted &&
+      isRestoring({ guardLock: guard }) &&
+      catalog.points.find((point) => point.sequence === sequence);
+    if (entry) return entry;
+  }
+  if (topic !== undefined) return findPointWith(bucket, catalog, topic);
+  return (
+    catalog.points.findLast((point) => point.clusterId !== clusterId) ??
+    findPoint(catalog, { timeMs: Infinity })
+  );
+}
+
+function adviseOn(
+  bucket: BackupBucket,
+  catalog: Catalog,
+  damaged: PointEntry,
+  { topic }: RestoreOptions,
+): Promise<string> {
+  return offerEarlierPoint(
+    catalog,
+    damaged,
+    async (entry) => (await openSource(bucket, entry, { topic, isExact: true })).damage,
+  );
+}
+
+async function validate(
+  plans: readonly TopicPlan[],
+  target: RestoreTarget,
+  { takesOver }: RestoreOptions,
+): Promise<void> {
+  const missing = plans.filter((plan) => isRebuilt(plan) && plan.existingId === undefined);
+  const usesBucket = missing.some(({ config }) =>
+    readTopicSetting(config, 'remote.storage.enable'),
+  );
+  const owner = usesBucket && !takesOver ? await target.bucketOwner() : undefined;
+  if (owner !== undefined && owner !== target.clusterId)
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      `the remote-storage of this cluster belongs to cluster ${owner}, so restored topics could not upload to it. If that cluster is gone, add --take-over. Otherwise give this cluster its own bucket or prefix, or add --config remote.storage.enable=false`,
+    );
+  for (const plan of missing) await target.createTopic(plan, true);
 }

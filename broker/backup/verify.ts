@@ -1,22 +1,26 @@
-/** Checks that everything a bucket lists is present and intact. Safe while a cluster is writing to it. */
-import type { MetadataCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
-import { partitionNumber, type TopicId, type TopicIdPartition } from '../../proto/model/ids.ts';
-import { readTopicSettings } from '../../proto/model/topic-settings.ts';
-import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
-import { logName } from '../storage/log-key.ts';
-import { listManifests } from '../tiering/partition-bucket.ts';
+/** Checks that a recovery point can be restored. Safe while a cluster is writing to the bucket. */
 import {
-  type ArchivedLog,
-  describeOffsets,
-  emptyArchive,
-  onDamage,
-  openCompactedLog,
-  openTieredLog,
-} from './archived-log.ts';
-import { ClusterBackup } from './cluster-backup.ts';
+  type Catalog,
+  type PointEntry,
+  PointRoot,
+} from '../../proto/generated/highwater/backup/v1/copies.ts';
+import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
+import { describeOffsets, downloadGroups, onDamage } from './archived-log.ts';
+import type { BackupBucket } from './backup-bucket.ts';
+import { pagesOf } from './core/recovery-point.ts';
+import {
+  describePoint,
+  findPoint,
+  offerEarlierPoint,
+  openSource,
+  type PointChoice,
+  type RestoreSource,
+  readCatalog,
+} from './restore-source.ts';
 
 export interface VerifyOptions {
+  /** Undefined selects the newest point, with the records that were uploaded after it. */
+  readonly at: PointChoice | undefined;
   /** Checks only that objects with records exist, without downloading them. */
   readonly isQuick: boolean;
   readonly signal: AbortSignal;
@@ -24,79 +28,96 @@ export interface VerifyOptions {
 }
 
 export interface BucketReport {
-  readonly backups: { readonly clusterId: string; readonly metadata: MetadataCopy }[];
-  readonly logs: (TopicIdPartition & { readonly topic: string; readonly log: ArchivedLog })[];
-  readonly problems: string[];
+  readonly entry: PointEntry;
+  /** Undefined if the point cannot be opened. */
+  readonly source: RestoreSource | undefined;
+  readonly problems: readonly string[];
+  /** What to do, if the chosen point is damaged. */
+  readonly advice: string | undefined;
 }
 
-interface FoundLog extends TopicIdPartition {
-  open(): Promise<ArchivedLog | undefined>;
-}
+const concurrentDownloads = 4;
 
-const concurrentObjects = 4;
-
+/** Checks one point in full. Without a choice, it also checks that the pages of all others exist. */
 export async function verifyBucket(
-  store: ObjectStore,
+  bucket: BackupBucket,
   options: VerifyOptions,
 ): Promise<BucketReport> {
-  const report: BucketReport = { backups: [], logs: [], problems: [] };
-  const noteDamage = onDamage((message) => report.problems.push(message));
-  const names = new Map<TopicId, string>();
-  const found = new Map<string, FoundLog>();
-  const addTiered = (key: TopicIdPartition) =>
-    found.set(logName(key), { ...key, open: () => openTieredLog(store, key) });
-  for (const backup of await ClusterBackup.list(store)) {
-    for await (const copy of backup.allOffsets()) await copy.read().catch(noteDamage);
-    const metadata = await backup.metadata.read().catch(noteDamage);
-    if (metadata === undefined) continue;
-    report.backups.push({ clusterId: backup.clusterId, metadata });
-    for (const { topicId, name, config, defaults, partitions } of metadata.topics) {
-      names.set(topicId, name);
-      const { remoteStorage, isTiered } = readTopicSettings(config, defaults);
-      if (!remoteStorage) continue;
-      for (let index = 0; index < partitions; index++) {
-        const key = { topicId, partition: partitionNumber(index) };
-        if (isTiered) addTiered(key);
-        else found.set(logName(key), { ...key, open: () => openCompactedLog(backup, key) });
-      }
-    }
-  }
-  if (report.backups.length === 0)
-    report.problems.push(
-      `${store.url} has no copy of a cluster's metadata, so nothing can be restored from it; check the URL, or wait backup-interval-ms for a new cluster's first copy`,
-    );
-  for await (const key of listManifests(store)) addTiered(key);
-  for (const entry of found.values()) {
-    options.signal.throwIfAborted();
-    const { topicId, partition } = entry;
-    const topic = names.get(topicId) ?? topicId;
-    const log = await verifyLog(entry, options, (problem) =>
-      report.problems.push(`${topic}/${partition}: ${problem}`),
-    ).catch(noteDamage);
-    if (log !== undefined) report.logs.push({ topic, topicId, partition, log });
-  }
-  return report;
+  const catalog = await readCatalog(bucket);
+  const entry = findPoint(catalog, options.at ?? { timeMs: Infinity });
+  const intact = new Set<string>();
+  const check = (point: PointEntry, isExact: boolean) =>
+    verifyPoint(bucket, point, { ...options, isExact, intact });
+  const { source, problems } = await check(entry, options.at !== undefined);
+  const others =
+    options.at === undefined
+      ? await findDamagedPoints(bucket, catalog, entry)
+      : new Map<number, string>();
+  // A point may have expired meanwhile, and lost its objects for that reason.
+  const listed = new Set((await readCatalog(bucket)).points.map(({ sequence }) => sequence));
+  if (problems.length > 0 && !listed.has(entry.sequence)) return verifyBucket(bucket, options);
+  const checkExactly = async (point: PointEntry) => (await check(point, true)).problems;
+  return {
+    entry,
+    source,
+    problems: [
+      ...problems,
+      ...[...others].flatMap(([sequence, problem]) => (listed.has(sequence) ? problem : [])),
+      ...(catalog.damage === undefined ? [] : [`${catalog.damage}; its spare was used instead`]),
+    ],
+    advice:
+      problems.length === 0 ? undefined : await offerEarlierPoint(catalog, entry, checkExactly),
+  };
 }
 
-async function verifyLog(
-  found: FoundLog,
-  options: VerifyOptions,
-  report: (problem: string) => unknown,
-): Promise<ArchivedLog> {
-  const log = (await found.open()) ?? emptyArchive;
-  const problems = new Map<string, string>();
-  await forEachConcurrent(log.objects, concurrentObjects, async (object) => {
-    options.signal.throwIfAborted();
-    if (!object.isPresent) problems.set(object.key, `${object.key} is missing`);
-    else if (!options.isQuick)
-      await object.read().catch(onDamage((message) => problems.set(object.key, message)));
-    options.onProgress(object.bytes);
+async function verifyPoint(
+  bucket: BackupBucket,
+  entry: PointEntry,
+  options: VerifyOptions & { readonly isExact: boolean; readonly intact: Set<string> },
+): Promise<Pick<BucketReport, 'source' | 'problems'>> {
+  const { isExact, isQuick, intact, signal } = options;
+  const problems: string[] = [];
+  const source = await openSource(bucket, entry, { topic: undefined, isExact }).catch(
+    onDamage((message) => problems.push(`${describePoint(entry)}: ${message}`)),
+  );
+  const downloads = (isQuick ? [] : (source?.topics ?? [])).flatMap(({ name, logs }) =>
+    logs.flatMap(({ objects }, partition) => {
+      const unread = objects.filter(({ isPresent, key }) => isPresent && !intact.has(key));
+      return Array.from(downloadGroups(unread), (group) => ({
+        subject: `${name}/${partition}`,
+        group,
+      }));
+    }),
+  );
+  await forEachConcurrent(downloads, concurrentDownloads, async ({ subject, group }) => {
+    signal.throwIfAborted();
+    await forEachConcurrent(group, group.length, async (object) => {
+      const report = onDamage((message) =>
+        problems.push(`${describeOffsets(object)} of ${subject}: ${message}`),
+      );
+      if ((await object.read().catch(report)) !== undefined) intact.add(object.key);
+      options.onProgress(object.bytes);
+    });
   });
-  if (problems.size === 0) return log;
-  // Retention may have removed an object meanwhile, so report only those that are still listed.
-  for (const object of (await found.open())?.objects ?? []) {
-    const problem = problems.get(object.key);
-    if (problem !== undefined) report(`${describeOffsets(object)}: ${problem}`);
-  }
-  return log;
+  return { source, problems: [...(source?.damage ?? []), ...problems] };
+}
+
+/** Returns a problem for each sequence that has one. */
+async function findDamagedPoints(
+  bucket: BackupBucket,
+  { points }: Catalog,
+  except: PointEntry,
+): Promise<Map<number, string>> {
+  const present = new Set<string>();
+  for await (const name of bucket.pages()) present.add(name);
+  const problems = new Map<number, string>();
+  await forEachConcurrent(points, 32, async (entry) => {
+    if (entry === except) return;
+    const report = (message: string) =>
+      problems.set(entry.sequence, `${describePoint(entry)}: ${message}`);
+    const root = await bucket.readPage(PointRoot, entry.page).catch(onDamage(report));
+    const missing = root && pagesOf({ entry, root }).find((name) => !present.has(name));
+    if (missing !== undefined) report(`page ${missing} is missing`);
+  });
+  return problems;
 }

@@ -61,8 +61,8 @@ export const commands: readonly LazyCommand[] = [
   },
   {
     name: 'topic restore',
-    summary: 'Rebuild a topic and its group offsets from a bucket.',
-    load: async () => (await import('./backup-commands.ts')).topicRestoreCommand,
+    summary: 'Rebuild a topic, with its groups and queues, from a bucket.',
+    load: async () => (await import('./restore-commands.ts')).topicRestoreCommand,
   },
   {
     name: 'produce',
@@ -341,8 +341,8 @@ export const commands: readonly LazyCommand[] = [
   },
   {
     name: 'cluster restore',
-    summary: 'Rebuild topics, group offsets, users and ACLs from a bucket.',
-    load: async () => (await import('./backup-commands.ts')).clusterRestoreCommand,
+    summary: 'Rebuild topics, groups, queues, users and ACLs from a bucket.',
+    load: async () => (await import('./restore-commands.ts')).clusterRestoreCommand,
   },
   {
     name: 'cluster features',
@@ -360,8 +360,33 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('./log-commands.ts')).logVerifyCommand,
   },
   {
+    name: 'backup list',
+    summary: 'List the recovery points.',
+    load: async () => (await import('./backup-commands.ts')).backupListCommand,
+  },
+  {
+    name: 'backup now',
+    summary: 'Wait until everything acknowledged so far can be restored.',
+    load: async () => (await import('./backup-commands.ts')).backupNowCommand,
+  },
+  {
+    name: 'backup hold',
+    summary: 'Keep a recovery point regardless of its age.',
+    load: async () => (await import('./backup-commands.ts')).backupHoldCommand,
+  },
+  {
+    name: 'backup release',
+    summary: 'Let a held recovery point expire.',
+    load: async () => (await import('./backup-commands.ts')).backupReleaseCommand,
+  },
+  {
+    name: 'backup take-over',
+    summary: 'Make this cluster the owner of its bucket, without a restore.',
+    load: async () => (await import('./backup-commands.ts')).backupTakeOverCommand,
+  },
+  {
     name: 'storage verify',
-    summary: 'Check a bucket for missing and corrupt objects.',
+    summary: 'Check that a recovery point can be restored.',
     load: async () => (await import('./backup-commands.ts')).storageVerifyCommand,
   },
   {

@@ -1,7 +1,8 @@
 /** Connects a restore to the cluster that it rebuilds, through a client. */
 
 import type { RequestOptions } from '../../client/admin/admin-calls.ts';
-import type { ClusterInfo } from '../../client/admin/cluster-admin.ts';
+import type { BrokerInfo, ClusterInfo } from '../../client/admin/cluster-admin.ts';
+import { ignoreUnavailable } from '../../client/admin/statistics.ts';
 import type { Client } from '../../client/client.ts';
 import { GroupCoordinatorClient } from '../../client/consumer/group-coordinator-client.ts';
 import { withoutEpochs } from '../../client/consumer/offset-committer.ts';
@@ -11,29 +12,28 @@ import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copie
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';
-import { stateHeapSetting } from '../../proto/model/broker-settings.ts';
+import { lockEpochSetting, stateHeapSetting } from '../../proto/model/broker-settings.ts';
 import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicId } from '../../proto/model/ids.ts';
-import { leaderEpoch, type Offset, type Revision } from '../../proto/model/offset.ts';
+import type { ClusterId, TopicId } from '../../proto/model/ids.ts';
+import type { Offset, Revision } from '../../proto/model/offset.ts';
 import {
   brokerSettingName,
   preserveSettings,
   topicDefaultSettings,
 } from '../../proto/model/topic-defaults.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import type {
-  NewTopic,
-  RestoreOptions,
-  RestoreTarget,
-  TargetPartition,
-} from '../backup/restore.ts';
+import { sleep } from '../../proto/runtime/sleep.ts';
+import type { RestoreReport, RestoreTarget, TargetPartition } from '../backup/restore.ts';
+import type { ExistingTopic, NewTopic } from '../backup/restore-plan.ts';
+import type { RestoredProgress } from '../queue/core/restored-progress.ts';
 
 /** Long enough to outlast a broker's restart, or a disk that waits for uploads. */
 const timeoutMs = 120_000;
 const aclsPerRequest = 500;
 
 export class ClientRestoreTarget implements RestoreTarget {
+  readonly clusterId: ClusterId;
   readonly machineCount: number;
   readonly #client: Client;
   readonly #limits: Required<RequestOptions>;
@@ -42,15 +42,34 @@ export class ClientRestoreTarget implements RestoreTarget {
     this.machineCount = new Set(
       cluster.brokers.map(({ nodeId, machine }) => machine ?? nodeId),
     ).size;
+    this.clusterId = cluster.clusterId as ClusterId;
     this.#client = client;
     this.#limits = { signal, timeoutMs };
   }
 
-  async findTopic(name: string): ReturnType<RestoreTarget['findTopic']> {
-    const topicId = this.#client.context.metadata.view.topicsByName.get(name)?.topicId;
-    if (topicId === undefined) return undefined;
-    const { config } = await this.#client.admin.describeTopic(name, this.#limits);
-    return { topicId, guard: config['guard.lock'] };
+  async listTopics(): Promise<ExistingTopic[]> {
+    await this.#client.context.calls.catchUp(this.#limits);
+    return (await this.#client.admin.listTopics(this.#limits)).map(({ topicId, name, config }) => ({
+      topicId: topicId as TopicId,
+      name,
+      guard: String(config['guard.lock'] ?? ''),
+      origin: String(config['restored.from'] ?? ''),
+    }));
+  }
+
+  async bucketOwner(): Promise<string | undefined> {
+    try {
+      return (
+        await this.#client.context.calls.call(
+          adminService.describeBackup,
+          { topic: '' },
+          this.#limits,
+        )
+      ).owner;
+    } catch (caught) {
+      if (HighwaterError.from(caught).code === 'INVALID_CONFIG') return undefined;
+      throw caught;
+    }
   }
 
   async createTopic(topic: NewTopic, validateOnly: boolean): Promise<TopicId> {
@@ -113,13 +132,12 @@ export class ClientRestoreTarget implements RestoreTarget {
 
   async commitOffsets(group: string, copies: readonly OffsetCopy[]): Promise<boolean> {
     const { context } = this.#client;
-    // The old leader epochs mean nothing in the restored log.
-    const offsets = copies.map(({ topicId, partition, offset, metadata }) => ({
+    const offsets = copies.map(({ topicId, partition, offset, leaderEpoch, metadata }) => ({
       topicId,
       topic: '',
       partition,
-      position: { offset, leaderEpoch: leaderEpoch(0) },
-      metadata: withoutEpochs(metadata),
+      position: { offset, leaderEpoch },
+      metadata: leaderEpoch === 0 ? withoutEpochs(metadata) : metadata,
     }));
     const coordinator = new GroupCoordinatorClient(context, group, this.#limits.signal);
     const request = {
@@ -136,13 +154,45 @@ export class ClientRestoreTarget implements RestoreTarget {
     return error === undefined;
   }
 
+  async restoreQueue(
+    name: string,
+    { topic, partition }: TargetPartition,
+    part: RestoredProgress,
+  ): Promise<void> {
+    const coordinator = new GroupCoordinatorClient(this.#client.context, name, this.#limits.signal);
+    await coordinator
+      .call(queueService.restoreQueue, { ...part, name, topic, partition }, timeoutMs)
+      .finally(() => coordinator.close());
+  }
+
+  async raiseLockEpoch(epoch: number): Promise<void> {
+    const { admin, context } = this.#client;
+    const { signal } = this.#limits;
+    const set = new Map([[lockEpochSetting, String(epoch)]]);
+    const { revision } = await this.#change(adminService.alterBroker, { set, reset: [] });
+    // A broker that is not active learns of it before it coordinates a lock again.
+    const isBehind = async ({ nodeId, state }: BrokerInfo): Promise<boolean> => {
+      if (state === 'fenced') return false;
+      const limits = { signal, timeoutMs: 2_000 };
+      const seen = await context.calls
+        .callBroker(nodeId, adminService.describeCluster, {}, limits)
+        .catch(ignoreUnavailable);
+      return (seen?.revision ?? 0) < revision;
+    };
+    for (;;) {
+      const { brokers } = await admin.describeCluster(this.#limits);
+      if (!(await Promise.all(brokers.map(isBehind))).includes(true)) return;
+      await sleep(context.runtime.clock, 50, signal);
+    }
+  }
+
   /**
    * Adopts the backup's topic defaults, except those that the cluster has set itself. A cluster that
    * already has topics adopts none, because a shorter retention would delete their records.
    */
   async restoreTopicDefaults(
     records: readonly MetadataRecord[],
-    onMissing: RestoreOptions['onMissing'],
+    { warn }: RestoreReport,
   ): Promise<void> {
     const [saved, current] = [sharedSettings(records), await this.#topicDefaults()];
     const topics = await this.#client.admin.listTopics(this.#limits);
@@ -152,20 +202,22 @@ export class ClientRestoreTarget implements RestoreTarget {
       const value = saved.get(brokerSettingName(name));
       if (value === undefined || value === current.get(name)) continue;
       if (name === 'default.replication.factor' && Number(value) > this.machineCount)
-        onMissing(`the topic default ${name}=${value}, because this cluster has too few machines`);
+        warn(
+          `the topic default ${name}=${value} is left out, because this cluster has too few machines`,
+        );
       else if (isEmpty && !current.has(name)) set.set(brokerSettingName(name), value);
       else
-        onMissing(
-          `the topic default ${name}=${value}, because this cluster has its own topics or default; restored topics keep their values, and "highwater topic defaults" sets it for all`,
+        warn(
+          `the topic default ${name}=${value} is left out, because this cluster has its own topics or default; restored topics keep their values, and "highwater topic defaults" sets it for all`,
         );
     }
     if (set.size > 0) await this.#change(adminService.alterBroker, { set, reset: [] });
   }
 
-  /** Applies the backup's other metadata. Users, quotas and queues that already exist are kept. */
-  async restoreMetadata(
+  /** Users, quotas and queues that already exist are kept. */
+  async restoreSettings(
     records: readonly MetadataRecord[],
-    onMissing: RestoreOptions['onMissing'],
+    { warn, miss }: RestoreReport,
   ): Promise<void> {
     const { calls } = this.#client.context;
     const { users } = await calls.call(adminService.listUsers, {}, this.#limits);
@@ -188,21 +240,25 @@ export class ClientRestoreTarget implements RestoreTarget {
       if (body?.kind === 'groupConfigChanged')
         await this.#configureGroup(body.value).catch((caught: unknown) => {
           if (!isOverStateQuota(caught)) throw caught;
-          onMissing(`the settings of group "${body.value.group}": ${caught.message}`);
+          miss(`the settings of group "${body.value.group}": ${caught.message}`);
         });
       if (body?.kind === 'queueChanged')
         await this.#createQueue(body.value).catch((caught: unknown) => {
           const { code, message } = HighwaterError.from(caught);
           // A queue can outlive its topics, but cannot be created without them.
-          if (code !== 'UNKNOWN_TOPIC' && !isOverStateQuota(caught)) throw caught;
-          onMissing(`queue "${body.value.name}": ${message}`);
+          if (code === 'UNKNOWN_TOPIC') warn(`queue "${body.value.name}" is left out: ${message}`);
+          else if (isOverStateQuota(caught)) miss(`queue "${body.value.name}": ${message}`);
+          else throw caught;
         });
     }
     // These follow the queues, which may be older than the rule for naming dead-letter topics.
     const set = sharedSettings(records);
     for (const { name } of topicDefaultSettings) set.delete(brokerSettingName(name));
     if (set.size > 0) await this.#change(adminService.alterBroker, { set, reset: [] });
-    // ACLs come last because they let applications in, and denials come before what they override.
+  }
+
+  /** Denials come before what they override. */
+  async restoreAcls(records: readonly MetadataRecord[]): Promise<void> {
     const acls = records.flatMap(({ body }) => (body?.kind === 'aclAdded' ? body.value : []));
     acls.sort((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'));
     while (acls.length > 0)

@@ -124,6 +124,16 @@ export class BrokerCalls {
     return this.#call(leader, method, request, options);
   }
 
+  /** Like `toLeader`, for a role that the metadata gives to one broker. */
+  toBroker<Request, Response>(
+    find: () => NodeId | undefined,
+    method: PeerMethod<Request, Response>,
+    request: Request,
+    options: BrokerCallOptions,
+  ): Promise<Response> {
+    return this.#call(find, method, request, options);
+  }
+
   async #call<Request, Response>(
     leader: () => NodeId | undefined,
     method: PeerMethod<Request, Response>,

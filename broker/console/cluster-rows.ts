@@ -236,6 +236,13 @@ function toNodeStats(report: ReadTelemetryResponse): NodeStats {
   return {
     isReady: ready,
     coordinatorProblems: report.coordinatorProblems,
+    ...(report.backup && {
+      backup: {
+        ageMs: report.backup.ageMs ?? null,
+        isFailing: report.backup.isFailing,
+        isCoordinator: report.backup.isCoordinator,
+      },
+    }),
     residentBytes,
     loopDelayUs,
     producedBytes: traffic?.producedBytes ?? 0,

@@ -116,6 +116,7 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
       .coordinators()
       .flatMap((coordinator) => coordinator.failures())
       .map((failure) => describeCoordinatorFailure(node.nodeId, failure)),
+    backup: node.backupStatus(),
     diskFreeBytes: node.maintenance()?.space.freeBytes,
   };
 }

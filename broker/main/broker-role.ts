@@ -1,8 +1,9 @@
 /** Wires up the broker role: cluster membership, replication and the client services. */
 
+import type { BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import type { ClusterId, IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
+import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { SettingDescription } from '../../proto/model/setting.ts';
@@ -12,8 +13,10 @@ import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
 import { type BrokerApi, createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
 import { TrafficStats } from '../api/traffic.ts';
-import { BackupWriter } from '../backup/backup-writer.ts';
-import { ClusterBackup } from '../backup/cluster-backup.ts';
+import { BackupBucket } from '../backup/backup-bucket.ts';
+import { BrokerBackups } from '../backup/broker-backups.ts';
+import { noBucket } from '../backup/leader-backups.ts';
+import { Ownership } from '../backup/ownership.ts';
 import { BrokerCalls } from '../cluster/broker-calls.ts';
 import { ClusterMember } from '../cluster/cluster-member.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
@@ -82,7 +85,7 @@ export interface BrokerRoleOptions {
   readonly heartbeatMs: number;
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
-  readonly backupIntervalMs: number;
+  readonly backup: { readonly intervalMs: number; readonly retentionMs: number };
   readonly transactions: Pick<TransactionCoordinatorOptions, 'maxTimeoutMs' | 'idRetentionMs'>;
   readonly autoCreateTopics: boolean;
   readonly settings: readonly SettingDescription[];
@@ -95,6 +98,8 @@ export class BrokerRole {
   readonly #controllerChannel: ControllerChannel;
   readonly #replicaRuntime: ReplicaRuntime;
   readonly #queueHolds: QueueHolds;
+  /** Undefined if the broker has no bucket. */
+  readonly #ownership: Ownership | undefined;
   readonly metadata: MetadataCache;
   readonly traffic = new TrafficStats();
   readonly tiering: TieringManager;
@@ -105,7 +110,7 @@ export class BrokerRole {
   #locks: LockCoordinator | undefined;
   #queues: QueueCoordinator | undefined;
   #shareLeaders: ShareLeaders | undefined;
-  #backups: BackupWriter | undefined;
+  #backups: BrokerBackups | undefined;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
@@ -170,7 +175,15 @@ export class BrokerRole {
       checkLease: () => membership.checkLease(),
       onFailure: (error) => options.onFailure(error),
     });
+    this.#ownership = this.#createOwnership();
     this.tiering = this.#createTiering();
+  }
+
+  #createOwnership(): Ownership | undefined {
+    const { objectStore, clock, random } = this.#options.runtime;
+    if (objectStore === undefined) return undefined;
+    const bucket = new BackupBucket(objectStore, () => yieldToEventLoop(clock));
+    return new Ownership(bucket, { clock, random, image: () => this.image });
   }
 
   #createTiering(): TieringManager {
@@ -183,6 +196,10 @@ export class BrokerRole {
       limits: runtime.tieringLimits,
       retentionCheckMs: logs.limits.retentionCheckMs,
       image: () => this.image,
+      ownerGeneration: async () => {
+        if (this.#ownership === undefined) throw noBucket(nodeId);
+        return (await this.#ownership.confirm()).ownerGeneration;
+      },
       expiryTime: () => time.confirmed(),
     });
   }
@@ -226,8 +243,9 @@ export class BrokerRole {
     return this.#transactions?.stats();
   }
 
-  backupLags(): ReturnType<BackupWriter['lags']> {
-    return this.#backups?.lags() ?? [];
+  /** Undefined without a bucket. */
+  get backupStatus(): BackupStatus | undefined {
+    return this.#backups?.status;
   }
 
   /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
@@ -257,7 +275,6 @@ export class BrokerRole {
     };
     const calls = new BrokerCalls({ ...peers, nodeId, random, metadata });
     const coordinators = this.#startCoordinators(controller, calls, () => api.shareLeaders);
-    this.#startBackups(directory.identity.clusterId, coordinators.coordinator);
     const api: BrokerApi = createBrokerApi({
       logger,
       nodeId,
@@ -279,7 +296,7 @@ export class BrokerRole {
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       queueHolds: this.#queueHolds,
-      remoteStorage: runtime.objectStore && this.tiering,
+      backups: this.#startBackups(controller, calls, coordinators),
       settings: this.#options.settings,
     });
     this.#shareLeaders = api.shareLeaders;
@@ -358,20 +375,33 @@ export class BrokerRole {
     };
   }
 
-  #startBackups(clusterId: ClusterId, groups: GroupCoordinator): void {
-    const { nodeId, runtime, backupIntervalMs } = this.#options;
-    const { objectStore, clock, logger } = runtime;
-    if (objectStore === undefined) return;
-    this.#backups = new BackupWriter({
+  #startBackups(
+    controller: ControllerClient,
+    calls: BrokerCalls,
+    coordinators: {
+      readonly coordinator: GroupCoordinator;
+      readonly queueCoordinator: QueueCoordinator;
+    },
+  ): BrokerBackups {
+    const { nodeId, runtime, backup, logs, time } = this.#options;
+    const { clock, logger, random } = runtime;
+    this.#backups = new BrokerBackups({
+      ...backup,
       nodeId,
       clock,
       logger,
-      groups,
-      backup: new ClusterBackup(objectStore, clusterId, () => yieldToEventLoop(clock)),
-      intervalMs: backupIntervalMs,
-      image: () => this.metadata.image,
-      replicas: () => this.replicas(),
+      random,
+      calls,
+      controller,
+      metadata: this.metadata,
+      ownership: this.#ownership,
+      groups: coordinators.coordinator,
+      queues: coordinators.queueCoordinator,
+      cleanupMs: logs.limits.retentionCheckMs,
+      findReplica: ({ topicId, partition }) => this.#replicaManager?.find(topicId, partition),
+      expiryTime: () => time.confirmed(),
     });
+    return this.#backups;
   }
 
   /** Starts registration and metadata updates. Call it once the listeners are bound. */
@@ -391,7 +421,16 @@ export class BrokerRole {
 
   /** Performs a controlled shutdown. Returns the broker epoch for the clean shutdown marker. */
   async stop(graceMs: number): Promise<BrokerEpoch | undefined> {
+    const backups = this.#ownership && this.#backups;
+    const backupMs = graceMs / 3;
+    if (backups !== undefined) await backups.saveTail(undefined, backupMs);
     await this.#cluster.membership.stop(graceMs);
+    // Clients may have written more since that point began.
+    if (backups !== undefined)
+      await Promise.all([
+        this.tiering.stop(backupMs),
+        backups.leaders.copyTails(this.replicas(), backupMs),
+      ]);
     this.close();
     await this.#replicaManager?.settled();
     return this.#cluster.membership.grantedEpoch;

@@ -284,7 +284,7 @@ class NodeLifecycle {
       heartbeatMs: config.heartbeatMs,
       reassignmentBytesPerSecond: config.reassignmentBytesPerSecond,
       offsetsRetentionMs: config.offsetsRetentionMs,
-      backupIntervalMs: config.backupIntervalMs,
+      backup: config.backup,
       transactions: config.transactions,
       autoCreateTopics: config.autoCreateTopics,
       settings: agent.settings,

@@ -1,5 +1,6 @@
 /** Defines a node's metrics. Values are read at scrape time and cost nothing in between. */
 
+import type { BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import {
   isColocated,
   isUnderReplicated,
@@ -53,11 +54,7 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addDegradationMetrics(registry, node);
   addCompactionMetrics(registry, node);
   addScrubCounters(registry, node);
-  registry.gauge(
-    'highwater_backup_lag_seconds',
-    "How long this broker's copies to remote storage are overdue, by kind: metadata, offsets or compacted.",
-    () => node.backupLags().map(([kind, lagMs]) => [{ kind }, lagMs / 1_000]),
-  );
+  addBackupGauges(registry, node);
   registry.gauge(
     'highwater_coordinators_failed',
     'Partitions of an internal topic that this broker leads but cannot load, by topic. Their groups, transactions, queues or locks are unavailable.',
@@ -75,6 +72,34 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addLockMetrics(registry, node);
   addProcessMetrics(registry);
   return registry;
+}
+
+/** These are absent on a node without a bucket. */
+function addBackupGauges(registry: MetricsRegistry, node: NodeView): void {
+  const gauge = (
+    name: string,
+    help: string,
+    read: (status: BackupStatus) => number | undefined,
+  ): void =>
+    registry.gauge(name, help, () => {
+      const status = node.backupStatus();
+      return (status && read(status)) ?? [];
+    });
+  gauge(
+    'highwater_backup_age_seconds',
+    "Age of the cluster's newest recovery point, as this broker last saw it. Absent until there is one.",
+    ({ ageMs }) => ageMs && ageMs / 1_000,
+  );
+  gauge(
+    'highwater_backup_failing',
+    '1 if the next recovery point is long overdue, or cannot be made without an operator, else 0.',
+    ({ isFailing }) => Number(isFailing),
+  );
+  gauge(
+    'highwater_backup_erasure_delayed',
+    '1 if a held recovery point keeps deleted records in the bucket beyond backup-retention-ms, else 0.',
+    ({ delaysErasure }) => Number(delaysErasure),
+  );
 }
 
 function addAuditCounters(registry: MetricsRegistry, node: NodeView): void {

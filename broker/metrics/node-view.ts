@@ -1,5 +1,6 @@
 /** Read-only access to a running node, for its metrics and its web console. */
 
+import type { BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { RepairStatus } from '../../proto/model/repair.ts';
@@ -38,7 +39,7 @@ interface ObservedBroker {
   readonly tiering: { readonly counts: TieringCounts };
   /** Undefined until the broker has registered and caught up with the metadata. */
   readonly replicaManager: ReplicaManager | undefined;
-  backupLags(): ReturnType<NodeView['backupLags']>;
+  readonly backupStatus: BackupStatus | undefined;
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
@@ -104,8 +105,8 @@ export interface NodeView {
   maintenance():
     | Pick<LogMaintenance, 'counts' | 'compaction' | 'flushLatency' | 'space'>
     | undefined;
-  /** How long each kind of backup is overdue. Empty without remote storage. */
-  backupLags(): readonly (readonly [kind: string, lagMs: number])[];
+  /** Undefined without remote storage. */
+  backupStatus(): BackupStatus | undefined;
   isReady(): boolean;
   isActiveController(): boolean;
   /** Empty except on the active controller. */
@@ -156,7 +157,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     shareLeaders: () => broker?.shareLeaders() ?? [],
     statePools: () => broker?.statePools,
     maintenance: () => broker?.replicaManager?.maintenance,
-    backupLags: () => broker?.backupLags() ?? [],
+    backupStatus: () => broker?.backupStatus,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,
     repairs: () => controller?.repairs.describe() ?? [],

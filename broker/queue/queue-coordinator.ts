@@ -6,7 +6,9 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { type Steps } from '../../proto/model/steps.ts';
 import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
+import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import {
   type CoordinatorOptions,
@@ -16,6 +18,7 @@ import {
 import { CoordinatorShard, type ShardOptions } from '../coordinator/runtime/coordinator-shard.ts';
 import {
   bytesToOpen,
+  copyShares,
   decideOpen,
   decideReplace,
   decideWrite,
@@ -25,6 +28,7 @@ import {
   readBlocks,
   type ShareHead,
   type ShareStore,
+  type SharesCopy,
   shareRemoval,
 } from './core/share-store.ts';
 import { queueMachine } from './queue-machine.ts';
@@ -85,12 +89,14 @@ export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueC
 
 class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
   readonly #image: () => MetadataImage;
+  readonly #clock: Clock;
   /** The metadata revision up to which the state of deleted queues and topics has been removed. */
   #collectedRevision: number | undefined;
 
   constructor(options: ShardOptions, image: () => MetadataImage) {
     super(queueMachine, options);
     this.#image = image;
+    this.#clock = options.clock;
   }
 
   async open(request: OpenShareRequest, session: string): Promise<ShareHead> {
@@ -112,6 +118,13 @@ class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
 
   read<Result>(select: (store: ShareStore) => Result): Promise<Result> {
     return this.readCommitted(select);
+  }
+
+  /** Returns every share partition, each as it was at one instant, once that state is committed. */
+  async readAll(): Promise<SharesCopy> {
+    this.checkReady();
+    const copy = await runSliced(this.#clock, copyShares(this.state));
+    return this.readCommitted(() => copy);
   }
 
   change(decide: (store: ShareStore) => QueueRecord[]): Promise<void> {

@@ -1,8 +1,9 @@
 /** Inspects and moves a queue's position in its partitions, from any broker. The caller authorizes. */
 
-import type {
-  ChangeShareJobRequest,
-  ListShareJobsRequest,
+import {
+  type ChangeShareJobRequest,
+  type ListShareJobsRequest,
+  ShareBlockValue,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
 import type { ListJobsResponse } from '../../proto/generated/highwater/v1/queue.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
@@ -13,10 +14,13 @@ import { errorToFailure, type Failure, failureToError } from '../../proto/model/
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { leaderEpoch, type Offset, offset, type Revision } from '../../proto/model/offset.ts';
+import { encodeStored } from '../../proto/model/stored.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import { type MetadataSource, waitForRevision } from '../cluster/metadata-source.ts';
+import { blockOf } from './core/record-table.ts';
+import { type RestoredProgress, toStoredBlocks } from './core/restored-progress.ts';
 import { parseShareKey, type SharePosition, shareKey } from './core/share-store.ts';
 import { changeJob, listJobs } from './share-jobs.ts';
 import type { ShareLeader, ShareStats } from './share-leader.ts';
@@ -65,6 +69,9 @@ export class QueueProgress {
     });
     options.calls.handle(brokerMethods.resetShare, (request) =>
       this.#withLeader(request.share, (leader) => leader.reset(request.offset).then(() => ({}))),
+    );
+    options.calls.handle(brokerMethods.restoreShare, ({ share, position, ...restored }) =>
+      this.#withLeader(share, (leader) => leader.replace(position, restored).then(() => ({}))),
     );
   }
 
@@ -147,6 +154,27 @@ export class QueueProgress {
       partition,
       brokerMethods.resetShare,
       { share: this.#keyOf(queue, partition), offset: start },
+      changeTimeout,
+    );
+  }
+
+  /** Sets a part of the partition's state from a backup. */
+  async restore(queue: string, partition: TopicIdPartition, part: RestoredProgress): Promise<void> {
+    const blocks = toStoredBlocks(part).map(({ block, runs }) => ({
+      block,
+      value: encodeStored(ShareBlockValue, { runs }),
+    }));
+    const { startOffset, endOffset: scanOffset, leaderEpoch: scanEpoch, deadCount } = part;
+    const request = {
+      share: this.#keyOf(queue, partition),
+      position: { startOffset, scanOffset, scanEpoch, deadCount },
+      fromBlock: blockOf(part.fromOffset),
+      blocks,
+    };
+    await this.#options.calls.toLeader(
+      partition,
+      brokerMethods.restoreShare,
+      request,
       changeTimeout,
     );
   }

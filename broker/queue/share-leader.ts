@@ -21,7 +21,12 @@ import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StatePools } from '../cluster/state-pools.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import { type DeliveryPolicy, type Instant, SharePartition } from './core/share-partition.ts';
-import { type ShareId, type SharePosition, startInTopic } from './core/share-store.ts';
+import {
+  type RestoredBlocks,
+  type ShareId,
+  type SharePosition,
+  startInTopic,
+} from './core/share-store.ts';
 import { DeadLetterWriter } from './dead-letters.ts';
 import { deliveryPolicy } from './delivery-policy.ts';
 import type { QueueCoordinator } from './queue-coordinator.ts';
@@ -262,8 +267,13 @@ export class ShareLeader {
   /** Discards the state and starts again at an offset. Without one, deletes the state. */
   async reset(start: Offset | undefined): Promise<void> {
     await this.loaded();
+    await this.replace(start === undefined ? undefined : this.#positionAt(start), { blocks: [] });
+  }
+
+  /** Replaces the loaded state. The share partition closes, and is loaded again on demand. */
+  async replace(position: SharePosition | undefined, restored: RestoredBlocks): Promise<void> {
     try {
-      await this.#session.replace(start === undefined ? undefined : this.#positionAt(start));
+      await this.#session.replace(position, restored);
     } finally {
       this.close(new HighwaterError('LEADER_NOT_AVAILABLE', 'the queue was reset'));
     }

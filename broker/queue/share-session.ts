@@ -14,7 +14,13 @@ import { encodeStored } from '../../proto/model/stored.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StoredBlock } from './core/share-partition.ts';
-import { type ShareId, type SharePosition, shareKey, takePage } from './core/share-store.ts';
+import {
+  type RestoredBlocks,
+  type ShareId,
+  type SharePosition,
+  shareKey,
+  takePage,
+} from './core/share-store.ts';
 
 /** The timeout of calls between brokers about a queue. Long enough for a failover. */
 export const queueCallTimeoutMs = 5_000;
@@ -89,8 +95,8 @@ export class ShareSession {
   }
 
   /** Ends the session, and starts again at `position`. Without one, deletes the state. */
-  async replace(position: SharePosition | undefined): Promise<void> {
-    await this.#call(brokerMethods.replaceShare, { ...this.#identity, position });
+  async replace(position: SharePosition | undefined, restored: RestoredBlocks): Promise<void> {
+    await this.#call(brokerMethods.replaceShare, { ...restored, ...this.#identity, position });
   }
 
   async #writePage(request: WriteShareRequest): Promise<void> {

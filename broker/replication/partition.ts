@@ -133,6 +133,7 @@ type ReadOnlyLog = Pick<
   | 'startOffset'
   | 'endOffset'
   | 'bytes'
+  | 'history'
   | 'unstoredBytes'
   | 'read'
   | 'borrow'

@@ -55,4 +55,9 @@ export interface RemoteTier {
   findTimestamp(timestamp: number, from: number): Promise<TimedBatch | undefined>;
   /** On the leader: removes the records below `before` from the manifest. */
   deleteRecords(before: Offset, wait: WaitOptions): Promise<void>;
+  /**
+   * On the leader: uploads the records below `end` now, and lets deleted ones below `keepFrom` leave the
+   * bucket. Resolves to the first offset that the bucket still has, or to undefined at the deadline.
+   */
+  upload(end: Offset, keepFrom: Offset, wait: WaitOptions): Promise<Offset | undefined>;
 }

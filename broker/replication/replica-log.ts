@@ -83,7 +83,7 @@ export class ReplicaLog implements LogListener {
     return this.#remote;
   }
 
-  attachRemote(remote: RemoteTier): void {
+  attachRemote(remote: RemoteTier | undefined): void {
     this.#remote = remote;
   }
 

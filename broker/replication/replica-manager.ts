@@ -48,8 +48,8 @@ export interface ReplicaManagerOptions
 
 /** Connects the replicas of tiered topics to remote storage. */
 export interface RemoteTiers {
-  /** Called whenever such a replica has received metadata. */
-  update(replica: PartitionDriver): void;
+  /** Called whenever such a replica has received metadata, including the one that ends tiering. */
+  update(replica: PartitionDriver, topic: TopicImage): void;
   remove(replica: PartitionDriver): void;
 }
 
@@ -201,8 +201,9 @@ export class ReplicaManager {
     if (this.#image === undefined) return;
     driver.step({ kind: 'metadata', metadata: partitionMetadata(this.#image, topic, partition) });
     driver.applyAssignment(partition);
-    if (topic.settings.isTiered && this.#drivers.get(logName(driver)) === driver)
-      this.#options.tiers?.update(driver);
+    const usesTier = topic.settings.isTiered || driver.log.remote !== undefined;
+    if (usesTier && this.#drivers.get(logName(driver)) === driver)
+      this.#options.tiers?.update(driver, topic);
     this.#repair.onMetadata(driver, { topic, partition });
     if (this.#repairTracker.isCatchingUp(driver)) return this.#repairTracker.watch(driver);
     if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.isDamaged) return;

@@ -26,7 +26,7 @@ import { encodeProducers } from '../storage/log-metadata.ts';
 import { extentBytes, type UploadedObject } from './core/manifest.ts';
 
 /** Large enough to hide the cost of a request, and small enough to cache for many readers. */
-const maxBlockBytes = 2 * 1024 * 1024;
+export const maxBlockBytes = 2 * 1024 * 1024;
 const targetIndexAborts = 20_000;
 /** Every object repeats the snapshot, so it keeps only the producers that may still retry. */
 const snapshotSettings = { expiryMs: 86_400_000, maxProducers: 1_000 };
@@ -227,7 +227,7 @@ function coversRange(extents: readonly Extent[], from: number, to: number): bool
 }
 
 /** The format of everything in a bucket. It is the fourth character of each manifest and backup copy. */
-export const bucketFormat = 2;
+export const bucketFormat = 3;
 const magic = Buffer.from(`HWM${bucketFormat}`);
 
 /** The magic bytes, the protobuf message, and a CRC-32C of both. */
@@ -248,8 +248,10 @@ export function decodeManifest(bytes: Buffer): Manifest | undefined {
 }
 
 function isContiguous(manifest: Manifest): boolean {
-  const { startOffset, endOffset } = manifest;
+  const { retainedOffset, startOffset, endOffset } = manifest;
   const extents = [...manifest.pages, ...manifest.objects];
-  const base = extents[0]?.baseOffset ?? startOffset;
-  return base <= startOffset && startOffset <= endOffset && coversRange(extents, base, endOffset);
+  const base = extents[0]?.baseOffset ?? retainedOffset;
+  const isOrdered =
+    base <= retainedOffset && retainedOffset <= startOffset && startOffset <= endOffset;
+  return isOrdered && coversRange(extents, base, endOffset);
 }

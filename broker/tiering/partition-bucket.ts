@@ -10,7 +10,7 @@ import type {
   ObjectIndex,
 } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isUuid, type TopicId, type TopicIdPartition, topicId } from '../../proto/model/ids.ts';
+import { isUuid, type TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
@@ -37,6 +37,17 @@ export interface StoredManifest {
   readonly version: string;
 }
 
+/** One partition of an archive, which holds a topic's records for as long as tiering stays on. */
+export interface ArchiveKey extends TopicIdPartition {
+  readonly tierEpoch?: number | undefined;
+}
+
+/** A log object with its index. */
+export interface WholeObject {
+  readonly index: ObjectIndex;
+  readonly blocks: readonly BlockBatches[];
+}
+
 type ObjectKind = 'log' | 'page';
 type Section = Pick<Block, 'position' | 'bytes' | 'checksum'>;
 
@@ -44,18 +55,27 @@ const manifestFolder = 'manifests/';
 const objectName = /\/\d{20}-(\d+)\.(log|page)$/;
 const concurrentRemovals = 8;
 
-/** Yields the partitions that have a manifest, optionally only those of some topics. */
+/** The name of an archive's folders. */
+export function archiveName({ topicId, tierEpoch }: Omit<ArchiveKey, 'partition'>): string {
+  return tierEpoch ? `${topicId}.${tierEpoch}` : topicId;
+}
+
+/** The names of the archives that have a manifest. */
+export function listArchives(store: ObjectStore): Promise<string[]> {
+  return store.folders(manifestFolder);
+}
+
+/** Yields the partitions of an archive that have a manifest. Foreign files are ignored. */
 export async function* listManifests(
   store: ObjectStore,
-  includes: (topic: TopicId) => boolean = () => true,
-): AsyncGenerator<TopicIdPartition> {
-  for (const name of await store.folders(manifestFolder)) {
-    if (!isUuid(name) || !includes(topicId(name))) continue;
-    const folder = `${manifestFolder}${name}/`;
-    for await (const { key } of store.list(folder)) {
-      const parsed = parseLogName(`${name}-${key.slice(folder.length)}`);
-      if (parsed !== undefined) yield parsed;
-    }
+  archive: string,
+): AsyncGenerator<ArchiveKey> {
+  const [, id, tierEpoch] = /^([\da-f-]+)(?:\.([1-9]\d*))?$/.exec(archive) ?? [];
+  if (id === undefined || !isUuid(id)) return;
+  const folder = `${manifestFolder}${archive}/`;
+  for await (const { key } of store.list(folder)) {
+    const parsed = parseLogName(`${id}-${key.slice(folder.length)}`);
+    if (parsed !== undefined) yield { ...parsed, tierEpoch: Number(tierEpoch ?? 0) };
   }
 }
 
@@ -64,10 +84,10 @@ export class PartitionBucket {
   readonly #store: ObjectStore;
   readonly #folder: string;
 
-  constructor(store: ObjectStore, key: TopicIdPartition) {
+  constructor(store: ObjectStore, key: ArchiveKey) {
     this.#store = store;
-    this.manifestKey = `${manifestFolder}${key.topicId}/${key.partition}`;
-    this.#folder = `data/${key.topicId}/${key.partition}/`;
+    this.manifestKey = `${manifestFolder}${archiveName(key)}/${key.partition}`;
+    this.#folder = `data/${archiveName(key)}/${key.partition}/`;
   }
 
   keyOf({ baseOffset, sequence }: Extent, kind: ObjectKind): string {
@@ -115,11 +135,12 @@ export class PartitionBucket {
     return appendPage(manifest, extent);
   }
 
-  /** All log objects of the manifest, oldest first. */
-  async objects(manifest: Manifest): Promise<Extent[]> {
+  /** The log objects with records at or above `from`, oldest first. */
+  async objects(manifest: Manifest, from = manifest.retainedOffset): Promise<Extent[]> {
     const paged: Extent[] = [];
-    for (const page of manifest.pages) paged.push(...(await this.readPage(page)));
-    return extentsFrom([...paged, ...manifest.objects], manifest.startOffset);
+    for (const page of extentsFrom(manifest.pages, from))
+      paged.push(...(await this.readPage(page)));
+    return extentsFrom([...paged, ...manifest.objects], from);
   }
 
   /** The log objects from offset `at` to the end of their page, or of the manifest. */
@@ -138,12 +159,7 @@ export class PartitionBucket {
   }
 
   readIndex(object: Extent): Promise<ObjectIndex> {
-    const section = {
-      position: object.bytes,
-      bytes: object.indexBytes,
-      checksum: object.indexChecksum,
-    };
-    return this.#read(this.keyOf(object, 'log'), section, (bytes) =>
+    return this.#read(this.keyOf(object, 'log'), indexSection(object), (bytes) =>
       decodeObjectIndex(bytes, object),
     );
   }
@@ -156,18 +172,27 @@ export class PartitionBucket {
 
   /** The producer state at the object's end. */
   readProducers(object: Extent): Promise<ProducerSnapshot> {
-    const section = {
-      position: object.bytes + object.indexBytes,
-      bytes: object.producerBytes,
-      checksum: object.producerChecksum,
-    };
-    return this.#read(this.keyOf(object, 'log'), section, decodeProducers);
+    return this.#read(this.keyOf(object, 'log'), producerSection(object), decodeProducers);
   }
 
-  /** Downloads and checks every byte of a log object. */
-  async verifyObject(object: Extent): Promise<void> {
-    for (const block of (await this.readIndex(object)).blocks) await this.readBlock(object, block);
-    await this.readProducers(object);
+  /** Downloads a log object with one request, and checks every byte. */
+  async readWhole(object: Extent): Promise<WholeObject> {
+    const key = this.keyOf(object, 'log');
+    const producers = producerSection(object);
+    const whole = await this.#download(key, 0, producers.position + producers.bytes);
+    const decode = <Value>(section: Section, decoder: (bytes: Buffer) => Value | undefined) =>
+      decodeSection(key, section, whole.subarray(section.position), decoder);
+    const index = decode(indexSection(object), (bytes) => decodeObjectIndex(bytes, object));
+    decode(producers, decodeProducers);
+    const blocks = index.blocks.map((block) =>
+      decode(block, (bytes) => decodeBlockBatches(bytes, block)),
+    );
+    return { index, blocks };
+  }
+
+  /** The keys of the objects that exist. */
+  async keys(): Promise<Set<string>> {
+    return new Set((await this.#listObjects()).keys());
   }
 
   /** The keys of the objects that neither this manifest nor any later one lists. */
@@ -206,22 +231,49 @@ export class PartitionBucket {
 
   async #read<Value>(
     key: string,
-    { position, bytes, checksum }: Section,
+    section: Section,
     decode: (bytes: Buffer) => Value | undefined,
   ): Promise<Value> {
-    const range = { start: position, end: position + bytes };
-    const stored = await this.#store.get(key, { range });
+    const { position, bytes } = section;
+    return decodeSection(
+      key,
+      section,
+      await this.#download(key, position, position + bytes),
+      decode,
+    );
+  }
+
+  async #download(key: string, start: number, end: number): Promise<Buffer> {
+    const stored = await this.#store.get(key, { range: { start, end } });
     if (stored === undefined) throw damagedObject(key, 'is missing');
-    const content = asBuffer(stored.bytes);
-    const value =
-      content.length === bytes && crc32c(content) === checksum ? decode(content) : undefined;
-    if (value === undefined)
-      throw damagedObject(key, `is corrupt between bytes ${range.start} and ${range.end}`);
-    return value;
+    return asBuffer(stored.bytes);
   }
 }
 
-function damagedObject(key: string, problem: string): HighwaterError {
+function indexSection({ bytes, indexBytes, indexChecksum }: Extent): Section {
+  return { position: bytes, bytes: indexBytes, checksum: indexChecksum };
+}
+
+function producerSection({ bytes, indexBytes, producerBytes, producerChecksum }: Extent): Section {
+  return { position: bytes + indexBytes, bytes: producerBytes, checksum: producerChecksum };
+}
+
+/** Checks and decodes the section with which `download` begins. */
+function decodeSection<Value>(
+  key: string,
+  { position, bytes, checksum }: Section,
+  download: Buffer,
+  decode: (bytes: Buffer) => Value | undefined,
+): Value {
+  const content = download.subarray(0, bytes);
+  const value =
+    content.length === bytes && crc32c(content) === checksum ? decode(content) : undefined;
+  if (value === undefined)
+    throw damagedObject(key, `is corrupt between bytes ${position} and ${position + bytes}`);
+  return value;
+}
+
+export function damagedObject(key: string, problem: string): HighwaterError {
   return new HighwaterError('CORRUPT_LOG', `object ${key} in remote storage ${problem}`, {
     details: { object: key },
   });

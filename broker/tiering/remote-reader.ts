@@ -8,33 +8,32 @@ import type {
   Manifest,
   ObjectIndex,
 } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
-import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { type BatchHeader, batchHeaders } from '../../proto/records/batch-header.ts';
 import type { ReadRange } from '../replication/remote-tier.ts';
 import { AbortedRanges } from '../storage/core/transaction-index.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
-import { type BlockBatches, selectBatches } from './bucket-format.ts';
-import { extentAt } from './core/manifest.ts';
+import { maxBlockBytes, selectBatches } from './bucket-format.ts';
+import { extentAt, extentsFrom } from './core/manifest.ts';
 import { type Download, whenDownloaded } from './download-cache.ts';
-import type { PartitionBucket } from './partition-bucket.ts';
-import type { TieringContext } from './tiering-context.ts';
+import type { ArchiveKey, PartitionBucket } from './partition-bucket.ts';
+import type { DownloadedBlock, TieringContext } from './tiering-context.ts';
 
-interface LocatedBlock {
-  readonly object: Extent;
-  readonly index: ObjectIndex;
-  readonly block: Block;
-}
+interface LocatedBlock
+  extends Download<DownloadedBlock>,
+    Pick<Block, 'endOffset' | 'maxTimestamp'> {}
 
-const readAheadBlocks = 6;
+/** A quiet partition has many small objects, so read-ahead is limited by their number as well as by size. */
+const readAheadBytes = 6 * maxBlockBytes;
+const readAheadBlocks = 64;
 
 export class RemoteReader {
   readonly #context: TieringContext;
-  readonly #key: TopicIdPartition;
+  readonly #key: ArchiveKey;
   readonly #bucket: PartitionBucket;
 
-  constructor(context: TieringContext, key: TopicIdPartition) {
+  constructor(context: TieringContext, key: ArchiveKey) {
     this.#context = context;
     this.#key = key;
     this.#bucket = context.bucket(key);
@@ -45,23 +44,18 @@ export class RemoteReader {
     const located = this.#locate(manifest, from);
     if (located instanceof Promise) return located;
     const { blocks } = this.#context;
-    const download = this.#blockDownload(located);
-    const block = blocks.get(download);
-    const blockEnd = located.block.endOffset;
+    const block = blocks.get(located);
+    const blockEnd = located.endOffset;
     const isLookup = range.maxBytes <= 1;
     if (!isLookup) this.#readAhead(manifest, blockEnd, range.below);
     if (block instanceof Promise) return block;
 
     const { batches, endOffset } = selectBatches(block, from, range);
-    if (isLookup || endOffset >= Math.min(blockEnd, range.below)) blocks.release(download.key);
+    if (isLookup || endOffset >= Math.min(blockEnd, range.below)) blocks.release(located.key);
     // A response to a slow consumer would otherwise retain the whole block beyond the cache's limit.
     const buffers = batches.length === 0 ? [] : [Buffer.from(batches)];
     const read = { buffers, bytes: batches.length, endOffset, release: () => undefined };
-    const aborted = new AbortedRanges(
-      range.isCommitted ? located.index.aborts : [],
-      from,
-      endOffset,
-    );
+    const aborted = new AbortedRanges(range.isCommitted ? block.aborts : [], from, endOffset);
     return aborted.isEmpty ? read : { ...read, aborted };
   }
 
@@ -71,13 +65,12 @@ export class RemoteReader {
     timestamp: number,
     from: number,
   ): Promise<BatchHeader | undefined> {
-    const mayMatch = (part: Extent | Block): boolean =>
+    const mayMatch = (part: Extent | LocatedBlock): boolean =>
       part.endOffset > from && part.maxTimestamp >= timestamp;
     for await (const object of this.#objectsWhere(manifest, mayMatch)) {
-      const index = await whenDownloaded(() => this.#index(object));
-      for (const block of index.blocks.filter(mayMatch)) {
-        const download = this.#blockDownload({ object, index, block });
-        const { bytes } = await whenDownloaded(() => this.#context.blocks.getAndRelease(download));
+      const blocks = await whenDownloaded(() => this.#blocksOf(object));
+      for (const block of blocks.filter(mayMatch)) {
+        const { bytes } = await whenDownloaded(() => this.#context.blocks.getAndRelease(block));
         for (const header of batchHeaders(bytes))
           if (header.lastOffset >= from && header.maxTimestamp >= timestamp) return header;
       }
@@ -95,16 +88,28 @@ export class RemoteReader {
   }
 
   #readAhead(manifest: Manifest, from: Offset, below: Offset): void {
-    const end = Math.min(below, manifest.endOffset);
+    let [count, bytes] = [0, 0];
     try {
-      for (let at = from, count = 0; at < end && count < readAheadBlocks; count++) {
-        const located = this.#locate(manifest, at);
-        if (located instanceof Promise) return;
-        this.#context.blocks.prefetch(this.#blockDownload(located));
-        at = located.block.endOffset;
+      for (const block of this.#blocksFrom(manifest, from, below)) {
+        bytes += block.bytes;
+        if (++count > readAheadBlocks || bytes > readAheadBytes) return;
+        this.#context.blocks.prefetch(block);
       }
     } catch {
       // The failure has been logged, and must not keep the reader from the records before it.
+    }
+  }
+
+  /** Yields consecutive blocks, up to the first page or index that has yet to be downloaded. */
+  *#blocksFrom(manifest: Manifest, from: Offset, below: Offset): Generator<LocatedBlock> {
+    for (const page of [...extentsFrom(manifest.pages, from), undefined]) {
+      const objects = page === undefined ? manifest.objects : this.#page(page);
+      if (objects instanceof Promise) return;
+      for (const object of extentsFrom(objects, from)) {
+        const blocks = object.baseOffset < below ? this.#blocksOf(object) : undefined;
+        if (blocks === undefined || blocks instanceof Promise) return;
+        yield* blocks.filter(({ endOffset }) => endOffset > from);
+      }
     }
   }
 
@@ -114,11 +119,38 @@ export class RemoteReader {
     if (objects instanceof Promise) return objects;
     const object = extentAt(objects, at);
     invariant(object !== undefined, 'a manifest must list an object for each of its offsets');
+    const blocks = this.#blocksOf(object);
+    if (blocks instanceof Promise) return blocks;
+    const block = blocks.find(({ endOffset }) => endOffset > at);
+    invariant(block !== undefined, 'an index must list a block for each offset of its object');
+    return block;
+  }
+
+  /** An object of one block is downloaded together with its index, which saves a round trip. */
+  #blocksOf(object: Extent): LocatedBlock[] | Promise<void> {
+    const key = this.#bucket.keyOf(object, 'log');
+    const { endOffset, maxTimestamp } = object;
+    if (object.bytes <= maxBlockBytes) {
+      const bytes = object.bytes + object.indexBytes + object.producerBytes;
+      const download = this.#download(key, bytes, () => this.#readOnlyBlock(object));
+      return [{ ...download, endOffset, maxTimestamp }];
+    }
     const index = this.#index(object);
     if (index instanceof Promise) return index;
-    const block = index.blocks.find(({ endOffset }) => endOffset > at);
-    invariant(block !== undefined, 'an index must list a block for each offset of its object');
-    return { object, index, block };
+    return index.blocks.map((block) => {
+      const read = async () => ({
+        ...(await this.#bucket.readBlock(object, block)),
+        aborts: index.aborts,
+      });
+      return { ...block, ...this.#download(`${key}@${block.position}`, block.bytes, read) };
+    });
+  }
+
+  async #readOnlyBlock(object: Extent): Promise<DownloadedBlock> {
+    const { index, blocks } = await this.#bucket.readWhole(object);
+    const [block, other] = blocks;
+    invariant(block !== undefined && other === undefined, 'a small object must have one block');
+    return { ...block, aborts: index.aborts };
   }
 
   #page(page: Extent): readonly Extent[] | Promise<void> {
@@ -133,11 +165,6 @@ export class RemoteReader {
     return this.#context.indexes.getAndRelease(
       this.#download(key, object.indexBytes, () => this.#bucket.readIndex(object)),
     );
-  }
-
-  #blockDownload({ object, block }: LocatedBlock): Download<BlockBatches> {
-    const key = `${this.#bucket.keyOf(object, 'log')}@${block.position}`;
-    return this.#download(key, block.bytes, () => this.#bucket.readBlock(object, block));
   }
 
   #download<Value>(key: string, bytes: number, read: () => Promise<Value>): Download<Value> {

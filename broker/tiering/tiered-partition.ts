@@ -16,9 +16,9 @@ import type {
   UploadStatus,
 } from '../replication/remote-tier.ts';
 import type { CommittedRead } from '../storage/log/log-transactions.ts';
-import { manifestBytes } from './core/manifest.ts';
 import { deletableEnd, hasGap } from './core/tiering-policy.ts';
 import { whenDownloaded } from './download-cache.ts';
+import type { ArchiveKey } from './partition-bucket.ts';
 import { RemoteReader } from './remote-reader.ts';
 import type { TieringContext } from './tiering-context.ts';
 import { gapError, Uploader } from './uploader.ts';
@@ -36,15 +36,19 @@ interface Confirmation {
 }
 
 export class TieredPartition implements RemoteTier {
+  readonly key: ArchiveKey;
   readonly #context: TieringContext;
   readonly #replica: PartitionDriver;
   #uploader: Uploader | undefined;
+  /** The last epoch that this replica led, unless another replica has been elected since. */
+  #ledEpoch: LeaderEpoch | undefined;
   #manifest: Manifest | undefined;
   #confirmation: Confirmation | undefined;
   #loading: Promise<void> | undefined;
   #lastLoad: { readonly atMs: number; readonly error?: HighwaterError } = { atMs: -Infinity };
 
-  constructor(context: TieringContext, replica: PartitionDriver) {
+  constructor(context: TieringContext, replica: PartitionDriver, tierEpoch: number | undefined) {
+    this.key = { topicId: replica.topicId, partition: replica.partition, tierEpoch };
     this.#context = context;
     this.#replica = replica;
   }
@@ -58,12 +62,14 @@ export class TieredPartition implements RemoteTier {
   }
 
   get bytes(): number | undefined {
-    return this.#manifest && manifestBytes(this.#manifest);
+    return this.#manifest?.bytes;
   }
 
   get deletableEnd(): number {
     const { log, watermark } = this.#replica.state;
-    return this.#manifest === undefined ? 0 : deletableEnd(this.#manifest, log.history, watermark);
+    // After a takeover, the new owner puts other records at the offsets that were not yet uploaded.
+    if (this.#manifest?.clusterId !== this.#context.clusterId) return 0;
+    return deletableEnd(this.#manifest, log.history, watermark);
   }
 
   get uploadStatus(): UploadStatus | undefined {
@@ -76,14 +82,9 @@ export class TieredPartition implements RemoteTier {
     const { clock, options } = this.#context;
     const epoch = replica.electedEpoch;
     if (this.#uploader?.epoch !== epoch) this.stop();
+    if (replica.state.metadata?.leader !== undefined) this.#ledEpoch = replica.leadership?.epoch;
     if (epoch !== undefined) {
-      this.#uploader ??= new Uploader(this.#context, replica, epoch, (manifest) =>
-        this.#adopt(manifest, {
-          leaderEpoch: epoch,
-          localStart: manifest.endOffset,
-          expiresMs: Infinity,
-        }),
-      );
+      this.#uploader ??= this.#createUploader(epoch, false);
       return this.#uploader.tick();
     }
     // A replica with a full disk no longer follows the leader's deletions, and must free space itself.
@@ -95,6 +96,15 @@ export class TieredPartition implements RemoteTier {
   onMetadata(): void {
     this.#uploader?.checkRetention();
     this.tick();
+  }
+
+  /** At shutdown: uploads what no successor will. Resolves to false if that has not succeeded in time. */
+  async uploadTail(wait: WaitOptions): Promise<boolean> {
+    const end = this.#replica.lastStableOffset;
+    this.stop();
+    if (this.#ledEpoch === undefined || end <= (this.#manifest?.endOffset ?? 0)) return true;
+    const uploader = this.#createUploader(this.#ledEpoch, true);
+    return (await uploader.uploadBelow(end, wait).finally(() => uploader.stop())) !== undefined;
   }
 
   stop(): void {
@@ -154,23 +164,48 @@ export class TieredPartition implements RemoteTier {
   }
 
   async deleteRecords(before: Offset, wait: WaitOptions): Promise<void> {
-    if (this.#uploader === undefined)
-      throw new HighwaterError(
-        'NOT_LEADER',
-        'only the leader can delete records from remote storage',
-      );
-    await this.#uploader.deleteRecords(before, wait);
+    await this.#requireUploader().deleteRecords(before, wait);
+  }
+
+  async upload(end: Offset, keepFrom: Offset, wait: WaitOptions): Promise<Offset | undefined> {
+    const uploader = this.#requireUploader();
+    uploader.keepFrom(keepFrom);
+    return uploader.uploadBelow(end, wait);
+  }
+
+  #requireUploader(): Uploader {
+    if (this.#uploader !== undefined) return this.#uploader;
+    throw new HighwaterError(
+      'NOT_LEADER',
+      'only the leader can change a partition in remote storage',
+    );
+  }
+
+  #createUploader(epoch: LeaderEpoch, isFinal: boolean): Uploader {
+    const onWritten = (manifest: Manifest): void =>
+      this.#adopt(manifest, {
+        leaderEpoch: epoch,
+        localStart: manifest.endOffset,
+        expiresMs: Infinity,
+      });
+    return new Uploader(this.#context, {
+      replica: this.#replica,
+      key: this.key,
+      epoch,
+      isFinal,
+      onWritten,
+    });
   }
 
   get #reader(): RemoteReader {
-    return new RemoteReader(this.#context, this.#replica);
+    return new RemoteReader(this.#context, this.key);
   }
 
   async #load(): Promise<void> {
     const context = this.#context;
     const { leaderEpoch, localStartOffset: localStart } = this.#replica;
     try {
-      const stored = await context.manifestRequests.run(() => context.readManifest(this.#replica));
+      const stored = await context.manifestRequests.run(() => context.readManifest(this.key));
       const atMs = context.clock.now();
       this.#adopt(stored?.manifest, {
         leaderEpoch,

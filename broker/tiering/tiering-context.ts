@@ -7,12 +7,12 @@ import { invariant } from '../../proto/model/invariant.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { type ObjectStore, ObjectStoreError } from '../../proto/runtime/object-store.ts';
+import { type ObjectStore, toRemoteError } from '../../proto/runtime/object-store.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 import type { BlockBatches } from './bucket-format.ts';
 import { requireMarker } from './bucket-marker.ts';
 import { DownloadCache } from './download-cache.ts';
-import { PartitionBucket, type StoredManifest } from './partition-bucket.ts';
+import { type ArchiveKey, PartitionBucket, type StoredManifest } from './partition-bucket.ts';
 
 const MiB = 1024 * 1024;
 
@@ -27,8 +27,6 @@ const defaultLimits = {
   blockCacheBytes: 64 * MiB,
   /** How long an unlisted object stays for readers of an older manifest. */
   orphanGraceMs: 300_000,
-  /** How long a deleted topic stays in the bucket. */
-  deletedTopicGraceMs: 3_600_000,
 };
 
 export type TieringLimits = Readonly<typeof defaultLimits>;
@@ -42,9 +40,14 @@ export interface TieringOptions {
   readonly limits: Partial<TieringLimits> | undefined;
   readonly retentionCheckMs: number;
   image(): MetadataImage;
+  /** Resolves to the cluster's owner generation. Rejects if the bucket is not the cluster's. */
+  ownerGeneration(): Promise<number>;
   /** The wall-clock time that other nodes confirm, so that one wrong clock deletes nothing. */
   expiryTime(): number;
 }
+
+/** A block's batches, and the aborted transactions of its object. */
+export type DownloadedBlock = BlockBatches & Pick<ObjectIndex, 'aborts'>;
 
 export type RemoteOperation = 'upload' | 'read' | 'cleanup';
 
@@ -72,7 +75,7 @@ export class TieringContext {
     downloadedBytes: 0,
     failures: { upload: 0, read: 0, cleanup: 0 },
   };
-  readonly blocks: DownloadCache<BlockBatches>;
+  readonly blocks: DownloadCache<DownloadedBlock>;
   readonly indexes: DownloadCache<ObjectIndex>;
   readonly pages: DownloadCache<readonly Extent[]>;
   /** An election can make thousands of partitions ask for their manifests at once. */
@@ -107,12 +110,12 @@ export class TieringContext {
     );
   }
 
-  bucket(key: TopicIdPartition): PartitionBucket {
+  bucket(key: ArchiveKey): PartitionBucket {
     return new PartitionBucket(this.store, key);
   }
 
   /** Resolves to undefined only if the cluster's own bucket holds nothing of the partition. */
-  async readManifest(key: TopicIdPartition): Promise<StoredManifest | undefined> {
+  async readManifest(key: ArchiveKey): Promise<StoredManifest | undefined> {
     const stored = await this.bucket(key).readManifest();
     if (stored === undefined) await requireMarker(this.store, this.clusterId);
     return stored;
@@ -131,10 +134,7 @@ export class TieringContext {
 
   /** Logs and counts a failure, and returns the error that clients should see. */
   report(operation: RemoteOperation, caught: unknown, key?: TopicIdPartition): HighwaterError {
-    const error =
-      caught instanceof ObjectStoreError
-        ? new HighwaterError('REMOTE_STORAGE_UNAVAILABLE', caught.message, { cause: caught })
-        : HighwaterError.from(caught);
+    const error = toRemoteError(caught);
     const topic = key && this.options.image().topics.get(key.topicId)?.name;
     const fields = { topic, partition: key?.partition, reason: error.code, error: error.message };
     const level = error.code === 'CORRUPT_LOG' || error.code === 'INTERNAL' ? 'error' : 'warn';

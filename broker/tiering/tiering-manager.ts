@@ -1,16 +1,13 @@
 /**
  * Gives each replica of a tiered topic its remote part, and drives their background work. A broker
- * without a bucket or tiered topics runs no timer.
+ * without tiered topics runs no timer.
  */
 
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { TopicImage } from '../../proto/metadata/image.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
-import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { RemoteTiers } from '../replication/replica-manager.ts';
-import { cleanDeletedTopics } from './bucket-cleaner.ts';
-import { writeMarker } from './bucket-marker.ts';
 import { TieredPartition } from './tiered-partition.ts';
 import { TieringContext, type TieringCounts, type TieringOptions } from './tiering-context.ts';
 
@@ -18,41 +15,29 @@ export class TieringManager implements RemoteTiers {
   readonly #context: TieringContext;
   readonly #partitions = new Map<PartitionDriver, TieredPartition>();
   readonly #tickTimer: DeadlineTimer;
-  readonly #cleanupTimer: DeadlineTimer;
   #isClosed = false;
 
   constructor(options: TieringOptions) {
     this.#context = new TieringContext(options);
     this.#tickTimer = new DeadlineTimer(options.clock, () => void this.#tick());
-    this.#cleanupTimer = new DeadlineTimer(options.clock, () => void this.#cleanUp());
-    void this.#cleanUp();
   }
 
   get counts(): TieringCounts {
     return this.#context.counts;
   }
 
-  /** Makes this broker's bucket the one that all brokers must use. */
-  async markBucket(): Promise<void> {
-    const { store, clusterId } = this.#context;
-    try {
-      await writeMarker(store, clusterId);
-    } catch (error) {
-      if (!(error instanceof ObjectStoreError)) throw error;
-      const code = error.kind === 'unavailable' ? 'REMOTE_STORAGE_UNAVAILABLE' : 'INVALID_CONFIG';
-      throw new HighwaterError(code, `remote storage is not ready: ${error.message}`);
-    }
-  }
-
-  update(replica: PartitionDriver): void {
+  update(replica: PartitionDriver, { settings, tierEpoch }: TopicImage): void {
+    if (this.#isClosed) return;
+    if (this.#partitions.get(replica)?.key.tierEpoch !== tierEpoch) this.remove(replica);
+    if (!settings.isTiered) return replica.log.attachRemote(undefined);
     let partition = this.#partitions.get(replica);
     if (partition === undefined) {
-      partition = new TieredPartition(this.#context, replica);
+      partition = new TieredPartition(this.#context, replica, tierEpoch);
       this.#partitions.set(replica, partition);
       replica.log.attachRemote(partition);
     }
     partition.onMetadata();
-    this.#arm(this.#tickTimer, this.#context.limits.tickMs);
+    this.#armTimer();
   }
 
   remove(replica: PartitionDriver): void {
@@ -60,31 +45,38 @@ export class TieringManager implements RemoteTiers {
     this.#partitions.delete(replica);
   }
 
+  /** Uploads the last records of the partitions that no other broker has taken over, and closes. */
+  async stop(timeoutMs: number): Promise<void> {
+    const { clock, logger, options } = this.#context;
+    const partitions = options.store === undefined ? [] : [...this.#partitions.values()];
+    this.close();
+    const wait = { clock, deadlineMs: clock.now() + timeoutMs };
+    const uploads: Promise<boolean>[] = [];
+    for await (const partition of inSlices(partitions, clock))
+      uploads.push(partition.uploadTail(wait));
+    const failed = (await Promise.all(uploads)).filter((isUploaded) => !isUploaded).length;
+    if (failed > 0)
+      logger.warn(
+        'remote-tail-not-uploaded',
+        'Shutting down with records that are not in remote storage. Keep the data directory.',
+        { partitions: failed, timeoutMs },
+      );
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#tickTimer.cancel();
-    this.#cleanupTimer.cancel();
     for (const replica of this.#partitions.keys()) this.remove(replica);
   }
 
   async #tick(): Promise<void> {
-    const { clock, limits } = this.#context;
-    for await (const replica of inSlices([...this.#partitions.keys()], clock))
+    for await (const replica of inSlices([...this.#partitions.keys()], this.#context.clock))
       this.#partitions.get(replica)?.tick();
-    if (this.#partitions.size > 0) this.#arm(this.#tickTimer, limits.tickMs);
+    if (this.#partitions.size > 0) this.#armTimer();
   }
 
-  async #cleanUp(): Promise<void> {
-    const context = this.#context;
-    const { store, retentionCheckMs } = context.options;
-    if (store === undefined) return;
-    await cleanDeletedTopics(context, store).catch((error: unknown) =>
-      context.report('cleanup', error),
-    );
-    this.#arm(this.#cleanupTimer, retentionCheckMs);
-  }
-
-  #arm(timer: DeadlineTimer, delayMs: number): void {
-    if (!this.#isClosed) timer.arm(this.#context.clock.now() + delayMs);
+  #armTimer(): void {
+    const { clock, limits } = this.#context;
+    this.#tickTimer.arm(clock.now() + limits.tickMs);
   }
 }

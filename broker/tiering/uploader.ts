@@ -17,27 +17,36 @@ import { continuesUploaded } from '../replication/core/uploaded-log.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { UploadStatus } from '../replication/remote-tier.ts';
 import type { ProducerSnapshot } from '../storage/core/producer-state.ts';
-import { OrphanCleaner } from './bucket-cleaner.ts';
 import { ObjectBuilder } from './bucket-format.ts';
 import {
   claimManifest,
   emptyManifest,
-  manifestBytes,
-  raiseStart,
+  moveStart,
+  releaseObjects,
   skipTo,
 } from './core/manifest.ts';
 import { expiredEnd, hasGap, nextUploadStep, type UploadStep } from './core/tiering-policy.ts';
 import { UploadBacklog } from './core/upload-backlog.ts';
-import type { PartitionBucket, StoredManifest } from './partition-bucket.ts';
+import { OrphanCleaner } from './orphan-cleaner.ts';
+import type { ArchiveKey, PartitionBucket, StoredManifest } from './partition-bucket.ts';
 import type { TieringContext } from './tiering-context.ts';
 
 const readBytes = 1024 * 1024;
+
+interface UploaderOptions {
+  readonly replica: PartitionDriver;
+  readonly key: ArchiveKey;
+  readonly epoch: LeaderEpoch;
+  /** Set at shutdown, for a replica that has stopped leading and has no successor. */
+  readonly isFinal: boolean;
+  onWritten(manifest: Manifest): void;
+}
 
 export class Uploader {
   readonly epoch: LeaderEpoch;
   readonly #context: TieringContext;
   readonly #replica: PartitionDriver;
-  readonly #onWritten: (manifest: Manifest) => void;
+  readonly #options: UploaderOptions;
   readonly #stopped = new AbortController();
   readonly #backlog = new UploadBacklog();
   readonly #backoff: Backoff;
@@ -47,24 +56,22 @@ export class Uploader {
   #producers: ProducerSnapshot | undefined;
   #pendingBytes = 0;
   #deleteBefore = 0;
+  #keepFrom = 0;
+  /** The records below this offset are uploaded without waiting for the upload interval. */
+  #wantedEnd = 0;
   #retentionDueMs = 0;
   /** Set from a failure until the work has resumed. */
   #failure: { readonly message: string; readonly retryAtMs: number } | undefined;
   #isRunning = false;
 
-  constructor(
-    context: TieringContext,
-    replica: PartitionDriver,
-    epoch: LeaderEpoch,
-    onWritten: (manifest: Manifest) => void,
-  ) {
+  constructor(context: TieringContext, options: UploaderOptions) {
     const { tickMs } = context.limits;
-    this.epoch = epoch;
+    this.epoch = options.epoch;
     this.#context = context;
-    this.#replica = replica;
-    this.#onWritten = onWritten;
+    this.#replica = options.replica;
+    this.#options = options;
     this.#backoff = new Backoff({ minMs: tickMs / 2, maxMs: 10 * tickMs });
-    this.#orphans = new OrphanCleaner(context, replica);
+    this.#orphans = new OrphanCleaner(context, options.key);
   }
 
   get status(): UploadStatus {
@@ -107,16 +114,39 @@ export class Uploader {
     );
   }
 
+  /**
+   * Uploads the records below `end`, which must not exceed the LSO. Resolves to the manifest's retained
+   * offset once it lists them, or to undefined at the deadline.
+   */
+  async uploadBelow(end: Offset, wait: WaitOptions): Promise<Offset | undefined> {
+    this.#wantedEnd = Math.max(this.#wantedEnd, end);
+    const isUploaded = (): boolean => {
+      this.#requireElected();
+      if ((this.#stored?.manifest.endOffset ?? -1) >= end) return true;
+      this.tick();
+      return false;
+    };
+    const pollMs = (elapsedMs: number): number => 5 + elapsedMs / 4;
+    const isDone = await waitUntil(isUploaded, { ...wait, pollMs });
+    return isDone ? this.#stored?.manifest.retainedOffset : undefined;
+  }
+
+  /** Lets deleted records below this offset leave the bucket. */
+  keepFrom(from: Offset): void {
+    this.#keepFrom = Math.max(this.#keepFrom, from);
+  }
+
   stop(): void {
     this.#stopped.abort();
   }
 
   get #bucket(): PartitionBucket {
-    return this.#context.bucket(this.#replica);
+    return this.#context.bucket(this.#options.key);
   }
 
   get #isElected(): boolean {
-    return this.#replica.electedEpoch === this.epoch && !this.#stopped.signal.aborted;
+    const mayWrite = this.#options.isFinal || this.#replica.electedEpoch === this.epoch;
+    return mayWrite && !this.#stopped.signal.aborted;
   }
 
   /** Until the manifest is known, all local records count as waiting. */
@@ -154,10 +184,11 @@ export class Uploader {
 
   async #claim(): Promise<StoredManifest> {
     const stored = await this.#context.manifestRequests.run(async () => {
-      const found = await this.#context.readManifest(this.#replica);
       const { clusterId, options } = this.#context;
+      const ownerGeneration = await options.ownerGeneration();
+      const found = await this.#context.readManifest(this.#options.key);
       const { revision } = options.image();
-      const writer = { clusterId, revision, leaderEpoch: this.epoch };
+      const writer = { clusterId, ownerGeneration, revision, leaderEpoch: this.epoch };
       const current = found?.manifest ?? emptyManifest(writer, this.#replica.localStartOffset);
       const claimed = claimManifest(current, writer);
       if (claimed !== undefined) return this.#write(claimed, found);
@@ -174,7 +205,7 @@ export class Uploader {
   /** Lets a replica that waits for the manifest lead, which may first take a reset of its log. */
   async #reconcile(manifest: Manifest): Promise<void> {
     const replica = this.#replica;
-    while (!replica.isLeader) {
+    while (!replica.isLeader && !this.#options.isFinal) {
       const producers = await this.#producersAtEnd(manifest);
       await replica.log.pendingChanges;
       await yieldToEventLoop(this.#context.clock);
@@ -185,7 +216,7 @@ export class Uploader {
     if (continuesUploaded(replica.state.log, manifest)) return;
     throw new HighwaterError(
       'CORRUPT_LOG',
-      `remote storage holds other records below offset ${manifest.endOffset} than the leader, although no election was unclean; check whether the data directories were rolled back`,
+      `remote storage holds other records below offset ${manifest.endOffset} than the leader, although no election was unclean; check whether the data directories were rolled back, or another cluster has used the bucket. To start afresh there, turn tiering off and on again`,
     );
   }
 
@@ -205,8 +236,12 @@ export class Uploader {
       }
       case 'raise-start': {
         const neighbors = await this.#bucket.objectsAt(manifest, step.to);
-        const next = await this.#write(raiseStart(manifest, step.to, neighbors), stored);
+        const next = await this.#write(moveStart(manifest, step.to, neighbors), stored);
         this.checkRetention(); // One check covers only one page.
+        return next;
+      }
+      case 'release': {
+        const next = await this.#write(releaseObjects(manifest, step.to), stored);
         this.#orphans.expectOrphans();
         return next;
       }
@@ -245,6 +280,7 @@ export class Uploader {
     const { segmentBytes, uploadIntervalMs } = this.#settings;
     const isOverdue =
       this.#backlog.lagMs(clock.now()) >= uploadIntervalMs ||
+      manifest.endOffset < this.#wantedEnd ||
       // These records have already waited under an earlier leader, for an unknown time.
       manifest.endOffset < (leadership?.epochStart ?? 0);
     this.#pendingBytes = await log.bytesBetween(
@@ -256,6 +292,7 @@ export class Uploader {
       localStart,
       stableEnd,
       deleteBefore: this.#deleteBefore,
+      keepFrom: this.#keepFrom,
       isUploadDue: isOverdue || this.#pendingBytes >= Math.min(limits.objectBytes, segmentBytes),
       objectsPerPage: limits.objectsPerPage,
     });
@@ -267,7 +304,7 @@ export class Uploader {
     try {
       const oldest = await this.#bucket.objectsAt(manifest, manifest.startOffset);
       const partition = {
-        totalBytes: manifestBytes(manifest) + this.#pendingBytes,
+        totalBytes: manifest.bytes + this.#pendingBytes,
         nowMs: options.expiryTime(),
       };
       this.#deleteBefore = Math.max(
@@ -335,7 +372,7 @@ export class Uploader {
       throw new HighwaterError('FENCED_LEADER_EPOCH', 'another write changed the manifest first');
     this.#stored = stored;
     this.#updateBacklog();
-    this.#onWritten(manifest);
+    this.#options.onWritten(manifest);
     return stored;
   }
 

@@ -12,6 +12,7 @@ import {
   type UserAdmin,
 } from './access-admin.ts';
 import type { RequestOptions } from './admin-calls.ts';
+import { type BackupAdmin, createBackupAdmin } from './backup-admin.ts';
 import {
   type AddVoterOptions,
   ClusterAdmin,
@@ -82,13 +83,15 @@ export interface Admin extends QueueAdmin {
   readonly users: UserAdmin;
   /** Manages the rate and connection limits of principals. */
   readonly quotas: QuotaAdmin;
+  /** Manages the recovery points in the cluster's bucket. */
+  readonly backups: BackupAdmin;
   /**
    * Creates a topic and returns its ID.
    *
    * @throws `TOPIC_EXISTS` if the name is taken, unless `ifNotExists` is set.
    */
   createTopic(spec: TopicSpec, options?: RequestOptions): Promise<{ readonly topicId: string }>;
-  /** Deletes a topic and all of its records. */
+  /** Deletes a topic and all of its records. If it is backed up, this first waits briefly for a recovery point. */
   deleteTopic(name: string, options?: RequestOptions): Promise<void>;
   /** Changes the given topic settings. A value of `undefined` resets a setting to its default. */
   alterTopic(name: string, config: TopicConfig, options?: RequestOptions): Promise<void>;
@@ -244,6 +247,7 @@ export function createAdmin(context: ClientContext): Admin {
     acls: createAclAdmin(calls),
     users: createUserAdmin(calls),
     quotas: createQuotaAdmin(calls),
+    backups: createBackupAdmin(context),
     createTopic: (spec, options) => topics.create(spec, options),
     deleteTopic: (name, options) => topics.delete(name, options),
     alterTopic: (name, config, options) => topics.alter(name, config, options),

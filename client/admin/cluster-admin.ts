@@ -331,6 +331,7 @@ export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
     failedCoordinators: _coordinators,
     failingUploads: _uploads,
     holdingQueues: _queues,
+    backup: _backup,
     ...response
   } = described;
   return {

@@ -2,6 +2,7 @@
 
 import {
   adminService,
+  type BackupStatus,
   type HoldingQueue,
   type RepairStatus,
 } from '../../proto/generated/highwater/v1/admin.ts';
@@ -10,6 +11,7 @@ import { describeDegradation } from '../../proto/model/degradation.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateNodeId, validateOptions, withDurations } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
+import { judgeBackup } from './backup-admin.ts';
 import {
   type BrokerInfo,
   type ClusterInfo,
@@ -29,15 +31,17 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: a node is down or routed around, a disk is full, uploads fail, or replicas are out of sync or share a machine.
+   * - `degraded`: a node is down or routed around, a disk is full, uploads or recovery points fail, or replicas are out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, or a coordinator cannot load.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
   /** One sentence per problem. Empty if the cluster is healthy. */
   readonly problems: readonly string[];
-  /** Findings that do not affect the status: the state of automatic repair, empty brokers, and queues that delay retention. */
+  /** Findings that do not affect the status: the state of automatic repair, empty brokers, queues that delay retention, and held recovery points. */
   readonly notes: readonly string[];
+  /** Set if the cluster has a bucket. `ageMs` is the age of its newest recovery point, if it has one. */
+  readonly backup?: { readonly ageMs: number | undefined } | undefined;
   /** The voters and learners. None is marked active if the status is `unknown`. */
   readonly voters: readonly VoterHealth[];
   /** The cluster's description, which may be out of date if the status is `unknown`. */
@@ -82,6 +86,9 @@ export async function checkHealth(
     ...cluster.brokers.map((broker) => brokerProblems(context, broker, limits)),
   ]);
   outages.push(...brokers.flatMap((broker) => broker.outages ?? []));
+  const { backup, ...backupFindings } = judgeBackup(
+    brokers.flatMap((broker) => broker.backup ?? []),
+  );
   const problems = [
     ...outages,
     ...partitionProblems(cluster.underReplicatedPartitions, 'under-replicated'),
@@ -92,14 +99,17 @@ export async function checkHealth(
     ...brokers.flatMap((broker) => broker.problems),
     ...cluster.brokers.flatMap(degradationProblems),
     ...votes,
+    ...backupFindings.problems,
   ];
   const notes = [
     ...quorum.repairs.map(describeRepair),
     ...emptyBrokerNotes(cluster),
     ...new Set(brokers.flatMap((broker) => broker.notes ?? [])),
+    ...backupFindings.notes,
   ];
-  if (outages.length > 0) return { status: 'unavailable', problems, notes, voters, cluster };
-  return { status: problems.length > 0 ? 'degraded' : 'healthy', problems, notes, voters, cluster };
+  const findings = { problems, notes, voters, cluster, ...(backup && { backup }) };
+  if (outages.length > 0) return { status: 'unavailable', ...findings };
+  return { status: problems.length > 0 ? 'degraded' : 'healthy', ...findings };
 }
 
 function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {
@@ -146,6 +156,7 @@ async function brokerProblems(
   readonly problems: string[];
   readonly outages?: string[];
   readonly notes?: string[];
+  readonly backup?: BackupStatus | undefined;
 }> {
   if (!state.startsWith('active')) return { problems: [`Broker ${nodeId} is ${state}.`] };
   const response = await calls
@@ -163,7 +174,12 @@ async function brokerProblems(
   const outages = response.failedCoordinators.map((failure) =>
     describeCoordinatorFailure(nodeId, failure),
   );
-  return { problems, outages, notes: response.holdingQueues.map(describeHold) };
+  return {
+    problems,
+    outages,
+    notes: response.holdingQueues.map(describeHold),
+    backup: response.backup,
+  };
 }
 
 function describeHold({ queue, topic, isProgressUnknown }: HoldingQueue): string {

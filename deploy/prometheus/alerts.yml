@@ -171,19 +171,26 @@ groups:
         annotations:
           summary: "Records have waited ten minutes for their upload, so disks fill up and a restore would lose them. The leader's log says why."
       - alert: HighwaterBackupIncomplete
-        expr: count(highwater_disk_free_bytes) - count(max without (kind) (highwater_backup_lag_seconds)) > 0
+        expr: count(highwater_disk_free_bytes) - count(highwater_backup_failing) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "Only some brokers have remote-storage, so the group offsets and partitions of the others are not backed up."
+          summary: "Only some brokers have remote-storage, so no recovery point can be made."
       - alert: HighwaterBackupLagging
-        expr: max by (kind) (highwater_backup_lag_seconds) > 600
-        for: 1m
+        expr: min(highwater_backup_failing) > 0
+        for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "The bucket's copy of the metadata, group offsets or compacted topics is ten minutes overdue. Look for backup-failed in the brokers' logs."
+          summary: "No recovery point has been made for several minutes, so a restore would lose more than usual. highwater cluster health says what delays it."
+      - alert: HighwaterBackupDelaysErasure
+        expr: max(highwater_backup_erasure_delayed) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: "A held recovery point keeps deleted records in the bucket. Find it with highwater backup list, and release it once it is no longer needed."
       - alert: HighwaterCompactionBlocked
         expr: highwater_compaction_blocked_logs > 0
         for: 15m

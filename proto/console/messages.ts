@@ -62,6 +62,12 @@ export interface NodeStats {
   readonly isReady: boolean;
   /** A description of each coordinator that the node cannot load. */
   readonly coordinatorProblems: readonly string[];
+  /** Absent without a bucket. `ageMs` is that of the newest recovery point. */
+  readonly backup?: {
+    readonly ageMs: number | null;
+    readonly isFailing: boolean;
+    readonly isCoordinator: boolean;
+  };
   readonly residentBytes: number;
   readonly loopDelayUs: number;
   readonly producedBytes: number;

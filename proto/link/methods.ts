@@ -4,6 +4,7 @@
  */
 
 import { VerifyTokenResponse } from '../generated/highwater/lock/v1/records.ts';
+import * as backup from '../generated/highwater/peer/v1/backup.ts';
 import * as control from '../generated/highwater/peer/v1/control.ts';
 import * as telemetry from '../generated/highwater/peer/v1/telemetry.ts';
 import * as txn from '../generated/highwater/peer/v1/transaction.ts';
@@ -82,10 +83,16 @@ export const brokerMethods = defineMethods('forward', {
   // To the leader of a share partition. Each creates it if it has no state.
   describeShare: [25, queue.DescribeShareRequest, queue.DescribeShareResponse],
   resetShare: [26, queue.ResetShareRequest, queue.ShareChanged],
+  restoreShare: [39, queue.RestoreShareRequest, queue.ShareChanged],
   listShareJobs: [37, queue.ListShareJobsRequest, ListJobsResponse],
   changeShareJob: [38, queue.ChangeShareJobRequest, queue.ShareChanged],
   // From the active controller to any broker.
   measureDisk: [40, control.MeasureDiskRequest, control.MeasureDiskResponse],
+  // From the broker that makes recovery points, and to it.
+  readLogBounds: [50, backup.ReadLogBoundsRequest, backup.ReadLogBoundsResponse],
+  copyShard: [51, backup.CopyShardRequest, backup.CopyShardResponse],
+  storeLog: [52, backup.StoreLogRequest, backup.StoreLogResponse],
+  requestPoint: [53, backup.RequestPointRequest, admin.CreateRecoveryPointResponse],
 });
 
 /** Served by every node, for the web console and the metrics of its peers. */

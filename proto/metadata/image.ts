@@ -11,7 +11,7 @@ import type {
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
 import type { Acl } from '../model/acls.ts';
-import { allBrokers } from '../model/broker-settings.ts';
+import { allBrokers, lockEpochSetting } from '../model/broker-settings.ts';
 import type { StateCharge } from '../model/client-state.ts';
 import {
   type ClusterId,
@@ -92,6 +92,8 @@ export interface TopicImage {
   readonly config: ReadonlyMap<string, string>;
   /** All settings, parsed and with defaults applied. */
   readonly settings: TopicSettings;
+  /** Set once tiering has been turned off. Each value has an archive of its own in the bucket. */
+  readonly tierEpoch?: number | undefined;
   readonly partitions: PersistentMap<PartitionNumber, PartitionState>;
 }
 
@@ -183,6 +185,11 @@ export const defaultReplicationFactor = 3;
 /** The value of a dynamic setting that is set for all brokers. */
 export function clusterSetting({ brokerConfigs }: MetadataImage, name: string): string | undefined {
   return brokerConfigs.get(allBrokers)?.get(name);
+}
+
+/** What is added to the leader epochs of `__locks` to make the epochs of lock tokens. */
+export function lockEpochBase(image: MetadataImage): number {
+  return Number(clusterSetting(image, lockEpochSetting) ?? 0);
 }
 
 /** The cluster-wide defaults that a topic follows. A coordinator's state must not depend on them. */

@@ -15,7 +15,7 @@ export const recoveryEpochJump = 1_000_000;
 /** Whether a recovery lies between the images, so that missing items may be lost, not deleted. */
 export function spansQuorumRecovery(
   before: Pick<MetadataImage, 'revision'>,
-  after: MetadataImage,
+  after: Pick<MetadataImage, 'revision'>,
 ): boolean {
   // Use half the jump, because `before` may itself be ahead of the survivor.
   return after.revision - before.revision > recoveryRevisionJump / 2;

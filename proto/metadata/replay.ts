@@ -341,9 +341,10 @@ function updateTopic(draft: ImageDraft, body: TopicUpdate): string | undefined {
       dropTopic(draft, topic);
       return undefined;
     case 'topicConfigChanged': {
-      const { config } = body.value;
+      const { config, tierEpoch } = body.value;
       putTopic(draft, {
         ...topic,
+        ...(tierEpoch !== undefined && { tierEpoch }),
         config,
         settings: readTopicSettings(config, defaultsFor(draft, topic)),
       });
@@ -359,7 +360,7 @@ function updateTopic(draft: ImageDraft, body: TopicUpdate): string | undefined {
 }
 
 function createTopic(draft: ImageDraft, value: TopicCreated): string | undefined {
-  const { topicId, name, config, isInternal } = value;
+  const { topicId, name, config, isInternal, tierEpoch } = value;
   const normalized = normalizeTopicName(name);
   if (!isUuid(topicId)) return 'the topic ID is not a UUID';
   if (!isTopicName(name)) return `invalid topic name ${JSON.stringify(name)}`;
@@ -373,6 +374,7 @@ function createTopic(draft: ImageDraft, value: TopicCreated): string | undefined
     config,
     settings: readTopicSettings(config, defaultsFor(draft, value)),
     partitions: PersistentMap.empty(),
+    ...(tierEpoch !== undefined && { tierEpoch }),
   };
   putTopic(draft, topic);
   draft.topicIds = draft.topicIds.set(normalized, topicId, draft.owner);

@@ -51,7 +51,7 @@ function* brokerRecords(broker: BrokerImage): IterableIterator<MetadataRecord> {
 }
 
 function* topicRecords(topic: TopicImage): IterableIterator<MetadataRecord> {
-  const { topicId, name, isInternal, config } = topic;
+  const { topicId, name, isInternal, config, tierEpoch } = topic;
   const partitions = [...topic.partitions.values()];
   yield record('topicCreated', {
     topicId,
@@ -59,6 +59,7 @@ function* topicRecords(topic: TopicImage): IterableIterator<MetadataRecord> {
     isInternal,
     config,
     partitions: partitions.slice(0, partitionsPerRecord),
+    ...(tierEpoch !== undefined && { tierEpoch }),
   });
   for (let from = partitionsPerRecord; from < partitions.length; from += partitionsPerRecord) {
     yield record('partitionsAdded', {

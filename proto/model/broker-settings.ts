@@ -61,10 +61,23 @@ export const stateSettings: readonly SettingDefinition[] = [
   },
 ];
 
+export const lockEpochSetting = 'lock.epoch.base';
+
+export const lockSettings: readonly SettingDefinition[] = [
+  {
+    name: lockEpochSetting,
+    type: { kind: 'integer', min: 0, max: 2 ** 30 },
+    default: '0',
+    description:
+      "Added to the epoch in every lock token. A restore raises it above the lost cluster's tokens. It never falls: a lower value or a reset has no effect.",
+  },
+];
+
 /** Every setting that can be set for all brokers at once. */
 export const clusterSettings: readonly SettingDefinition[] = [
   ...brokerSettings,
   ...deadLetterSettings,
   ...stateSettings,
+  ...lockSettings,
   ...topicDefaultSettings.map((setting) => ({ ...setting, name: brokerSettingName(setting.name) })),
 ];

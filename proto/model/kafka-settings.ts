@@ -65,10 +65,5 @@ export const kafkaDefinitions = {
     'false',
     'Uploads cannot be paused, so true is refused with remote.storage.enable=true.',
   ),
-  'remote.log.delete.on.disable': ignored(
-    boolean,
-    'false',
-    'A tiered topic cannot be changed back.',
-  ),
   'segment.jitter.ms': ignored(duration(0), '0', 'Segments roll without jitter.'),
 } as const satisfies SettingTable;

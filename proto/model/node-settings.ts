@@ -179,7 +179,7 @@ const definitions = {
   'shutdown-ms': define(
     ms(0, 600_000),
     15_000,
-    'How long a controlled shutdown waits for partition leadership to be transferred.',
+    'How long a controlled shutdown waits for partition leadership to be transferred. With backed-up topics, it also waits a third as long for a recovery point before that, and for the last uploads afterwards.',
   ),
   'disk-stall-ms': define(
     ms(1000, 600_000),
@@ -255,7 +255,12 @@ const definitions = {
   'backup-interval-ms': define(
     ms(100, dayMs),
     30_000,
-    'Interval between copies of the metadata and group offsets to remote-storage.',
+    'Interval between recovery points in remote-storage. Each one uploads the records that are waiting.',
+  ),
+  'backup-retention-ms': define(
+    ms(100, 3_650 * dayMs),
+    dayMs,
+    'How far back a restore can go. Deleted topics and records stay in the bucket for that long.',
   ),
   'auto-create-topics': define(
     oneOf('on', 'off'),
@@ -485,7 +490,10 @@ function toConfig(text: (name: SettingName) => string) {
       text('remote-storage') === ''
         ? undefined
         : parseStorageUrl(text('remote-storage'), 'remote-storage'),
-    backupIntervalMs: number('backup-interval-ms'),
+    backup: {
+      intervalMs: number('backup-interval-ms'),
+      retentionMs: number('backup-retention-ms'),
+    },
     logLevel: text('log-level') as 'debug' | 'info' | 'warn' | 'error' | 'silent',
     tlsCert: path('tls-cert'),
     tlsKey: path('tls-key'),

@@ -16,5 +16,18 @@ export function isRestoring({ guardLock }: Partial<Pick<TopicSettings, 'guardLoc
   return guardLock?.startsWith(guardPrefix) === true;
 }
 
+/** The `restored.from` of a topic: the ID of the original, and the recovery point. */
+export function restoreOrigin(source: TopicId, sequence: number): string {
+  return `${source}@${sequence}`;
+}
+
+export function parseRestoreOrigin(origin: string): {
+  readonly topicId: string;
+  readonly sequence: number;
+} {
+  const [topicId = '', sequence] = origin.split('@');
+  return { topicId, sequence: Number(sequence) };
+}
+
 /** The batches in one RestoreRecords request. The leader appends them within one tick. */
 export const maxRestoredBatches = 1_000;

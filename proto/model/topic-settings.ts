@@ -184,7 +184,13 @@ const appliedDefinitions = {
     type: { kind: 'boolean' },
     default: 'false',
     description:
-      "Uploads the topic to the brokers' remote-storage, where retention.ms and retention.bytes then apply. A tiered topic cannot be changed back. A compacted topic is backed up instead, and stays on the brokers in full.",
+      "Uploads the topic to the brokers' remote-storage, where retention.ms and retention.bytes then apply. A compacted topic is backed up instead, and stays on the brokers in full.",
+  },
+  'remote.log.delete.on.disable': {
+    type: { kind: 'boolean' },
+    default: 'false',
+    description:
+      'Allows remote.storage.enable to be turned off for a tiered topic, which deletes the records that are only in the bucket.',
   },
   'local.retention.ms': duration(
     -2,
@@ -200,7 +206,7 @@ const appliedDefinitions = {
   'remote.upload.interval.ms': duration(
     100,
     60_000,
-    'How long committed records of a tiered topic may wait to fill an object before they are uploaded. This limits what a restore loses.',
+    'How long committed records of a tiered topic may wait to fill an object before they are uploaded. Each recovery point also uploads them.',
   ),
   'errors.deadletterqueue.group.enable': {
     type: { kind: 'boolean' },
@@ -212,6 +218,16 @@ const appliedDefinitions = {
     type: { kind: 'text', pattern: /^[!-~]{0,249}$/, expected: 'a lock name, or empty' },
     default: '',
     description: 'If set, the topic refuses every write that is not guarded by this lock.',
+  },
+  'restored.from': {
+    type: {
+      kind: 'text',
+      pattern: /^([\w-]{1,64}@\d{1,15})?$/,
+      expected: 'TOPIC_ID@POINT, or empty',
+    },
+    default: '',
+    description:
+      'Set by a restore to the ID of the original topic and the number of the recovery point, so that it can be resumed.',
   },
 } as const satisfies SettingTable;
 

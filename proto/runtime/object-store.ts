@@ -1,3 +1,5 @@
+import { HighwaterError } from '../model/errors.ts';
+
 /**
  * A bucket of objects, with the consistency that S3 provides.
  *
@@ -74,4 +76,11 @@ export class ObjectStoreError extends Error {
     super(message);
     this.kind = kind;
   }
+}
+
+/** Converts any failure for a client or another broker. That of a store becomes retriable. */
+export function toRemoteError(caught: unknown): HighwaterError {
+  return caught instanceof ObjectStoreError
+    ? new HighwaterError('REMOTE_STORAGE_UNAVAILABLE', caught.message, { cause: caught })
+    : HighwaterError.from(caught);
 }

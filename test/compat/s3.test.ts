@@ -9,7 +9,7 @@ import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { objectStoreConformance } from '../proto/runtime/object-store.conformance.ts';
-import { backedUpOffsets, runHighwater } from '../support/backup-commands.ts';
+import { runHighwater } from '../support/backup-commands.ts';
 import { Seaweed, s3Credentials, seaweedMissing } from '../support/seaweed.ts';
 
 const topic = 'events';
@@ -199,12 +199,7 @@ describe.skipIf(seaweedMissing)(seaweedMissing ?? 'with SeaweedFS', () => {
     );
     expect(await readWithKafkajs(cluster, 'audit')).toEqual(everything);
     await hw.groups.reset('billing', { topic, to: { offset: BigInt(groupOffset) } });
-    const store = server.open('prod');
-    await until(
-      () => backedUpOffsets(store, 'billing'),
-      (sum) => sum === groupOffset * partitions.length,
-      'the offsets are copied',
-    );
+    await hw.admin.backups.create();
     expect(
       (await runHighwater(`storage verify --from ${server.url('prod')}`, s3Credentials)).output,
     ).toContain('2 partitions and found 0 problems');

@@ -163,8 +163,8 @@ it('metadata records round-trip in a change and in a snapshot', () =>
       expect([...eachRecord(encode(records))]).toEqual(records);
   }));
 
-it.each(['MetadataCopy', 'OffsetsCopy', 'LogCopy'])(
-  "a backup's %s round-trips with lists of several pages",
+it.each(['Catalog', 'PointRoot', 'LogRanges', 'MetadataCopy', 'ProgressCopy', 'LogCopy'])(
+  "a backup's %s round-trips with lists of several sections",
   { tags: 'slow' },
   (name) => {
     const codec = codecOf(`backup.v1.${name}`);

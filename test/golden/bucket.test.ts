@@ -20,7 +20,7 @@ it.each(supportedLevels)(
     );
 
     await using cluster = await startCluster({ nodes: 1, settings: { 'remote-storage': url } });
-    const { output } = await runHighwater(`cluster restore --from ${url} --take-over`, {
+    const { output } = await runHighwater(`cluster restore --from ${url} --take-over --force`, {
       HIGHWATER_BROKERS: cluster.brokers.join(),
     });
     expect(output).toMatch(/tiered +0 +take over.*The restore is complete/s);
@@ -34,6 +34,7 @@ it.each(supportedLevels)(
     expect((await hw.groups.describe('billing')).partitions).toMatchObject([
       { committedOffset: 4n },
     ]);
+    expect((await hw.admin.describeQueue('mail')).partitions).toMatchObject([{ startOffset: 0n }]);
     expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'tiered' }]);
   },
 );

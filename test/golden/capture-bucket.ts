@@ -11,7 +11,6 @@ const cleanupPolicies = { tiered: 'delete', compacted: 'compact' } as const;
 /** Returns the objects by key. */
 export async function captureBucket(): Promise<ReadonlyMap<string, Buffer>> {
   const { world, cluster } = createCluster(['broker,controller'], {
-    settings: { 'backup-interval-ms': '100' },
     tiering: { tickMs: 100, objectsPerPage: 2 },
   });
   const fill = async (): Promise<void> => {
@@ -34,7 +33,8 @@ export async function captureBucket(): Promise<ReadonlyMap<string, Buffer>> {
       topic: 'tiered',
       operations: ['read'],
     });
-    await world.sleep(1_000);
+    await client.admin.createQueue({ name: 'mail', topics: ['tiered'] });
+    await client.admin.backups.create();
   };
   for (const node of cluster.nodes) node.start();
   await world.time.advance(2_000);

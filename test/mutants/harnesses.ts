@@ -26,9 +26,11 @@ import type * as Raft from '../scenario/raft/randomized.ts';
 import type * as Lag from '../scenario/replication/random-lag-run.ts';
 import type * as Partition from '../scenario/replication/random-partition-run.ts';
 import type * as Transcript from '../scenario/replication/transcript.ts';
+import type * as BackupSim from '../sim/backup/simulate.ts';
 import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
 import type * as Authority from '../sim/scenarios/authority.ts';
+import type * as Backups from '../sim/scenarios/backups.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
@@ -360,6 +362,26 @@ export const harnesses: readonly Harness[] = [
       const reduction = { faults: undefined, leftOut };
       assertNoViolation(await module.simulateCluster(seed, { variants: ['tiered'], reduction }));
     }),
+  },
+  scenarioHarness<typeof Backups>('backup', 'test/sim/scenarios/backups.ts', [
+    (module) => module.expectOutputsInPoint(),
+    (module) => module.expectQueueContinues(),
+    (module) => module.expectDeletedInputsReturn(),
+    (module) => module.expectTokensRise(),
+    (module) => module.expectIncompleteRestoreResumes(),
+    (module) => module.expectFormerOwnerChangesNothing(),
+    (module) => module.expectYoungTopicSurvivesDeletion(),
+    (module) => module.expectDeletedKeyStaysDeleted(),
+    (module) => module.expectErasedRecordsLeave(),
+    (module) => module.expectEmptyLeaderErasesNothing(),
+    (module) => module.expectOffsetsFollowHistory(module.tiered),
+  ]),
+  {
+    name: 'backup-simulator',
+    areas: ['backup'],
+    load: loader<typeof BackupSim>('test/sim/backup/simulate.ts', async (module, seed) =>
+      assertNoViolation(await module.simulateDisaster(seed)),
+    ),
   },
   scenarioHarness<typeof StateQuotas>('state', 'test/sim/scenarios/state-quotas.ts', [
     (module) => module.expectQuotaHolds('groups'),

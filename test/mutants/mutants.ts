@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { applyPatch, type Mutant } from './patch.ts';
 import { accessMutants } from './patches/access.ts';
+import { backupMutants } from './patches/backup.ts';
 import { controllerMutants } from './patches/controller.ts';
 import { degradationMutants } from './patches/degradation.ts';
 import { electionMutants } from './patches/election.ts';
@@ -55,6 +56,7 @@ export const mutants: readonly Mutant[] = [
   ...producerMutants,
   ...storageMutants,
   ...tieringMutants,
+  ...backupMutants,
   ...transactionMutants,
   ...transformMutants,
 ];

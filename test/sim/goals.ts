@@ -165,3 +165,17 @@ export const transactionGoals: readonly string[] = [
   'committed read: kafka',
   'transactions audited',
 ];
+
+export const backupGoals: readonly string[] = [
+  'restored by takeover',
+  'restored an earlier point',
+  'restored a held point',
+  'restored after an unclean election',
+  'restore resumed',
+  'work repeated',
+  'output excused by an election',
+  'inputs purged',
+  'recovery point expired',
+  'log-compacted',
+  'backup-failed',
+];

@@ -5,7 +5,7 @@
 import { parseToolOptions } from '../support/tool-options.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
 import { type Variant, variantGoals, variantNames, variants } from './cluster/variants/variants.ts';
-import { clusterGoals, quorumGoals } from './goals.ts';
+import { backupGoals, clusterGoals, quorumGoals } from './goals.ts';
 import { runInThisProcess, runRange, workersFor } from './runner/seed-pool.ts';
 import { replayCommand, type SeedRun } from './runner/seed-run.ts';
 import { shrink } from './runner/shrink.ts';
@@ -18,6 +18,7 @@ const usage = `Simulates clusters on virtual time. The same seed always produces
   npm run sim -- --minutes 10 --seed 5000    run for 10 minutes, starting at seed 5000
 
   --of cluster|quorum     simulate a whole cluster (default) or only the controller quorum
+  --of backup             destroy a cluster at a random moment, restore it and resume its applications
 ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description}`).join('\n')}
   --mutant NAME           patch a bug into the product (see npm run mutants -- --list)
   --faults 1,2,3 | none   inject only these of the seed's faults
@@ -127,7 +128,7 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
 
 /** Fails the command if no seed reached some coverage goal. */
 function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Variant[]): void {
-  const defaults = values.of === 'quorum' ? quorumGoals : clusterGoals;
+  const defaults = { quorum: quorumGoals, backup: backupGoals }[values.of] ?? clusterGoals;
   const goals = selected.length === 0 ? defaults : variantGoals(selected);
   const missing = goals.filter((goal) => !reached.has(goal));
   if (missing.length === 0) return;
@@ -137,8 +138,8 @@ function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Var
 
 function parseRun(): SeedRun {
   const { of, mutant, faults } = values;
-  if (of !== 'cluster' && of !== 'quorum')
-    throw new Error(`unknown simulator "${of}"; expected cluster or quorum`);
+  if (of !== 'cluster' && of !== 'quorum' && of !== 'backup')
+    throw new Error(`unknown simulator "${of}"; expected cluster, quorum or backup`);
   const numbers = faults === 'none' ? [] : faults?.split(',').map(Number);
   return {
     of,

@@ -90,10 +90,6 @@ export async function expectLoaded(cluster: ProcessCluster, expected: Inventory)
   assert.deepEqual(await takeInventory(client), expected);
 }
 
-export async function awaitBackup(cluster: ProcessCluster): Promise<void> {
-  await expectZero(cluster, 'highwater_backup_lag_seconds', 'highwater_remote_upload_lag_records');
-}
-
 export async function restore(target: ProcessCluster, bucket: string): Promise<void> {
   const environment = {
     HIGHWATER_BROKERS: target.brokers.join(),

@@ -34,7 +34,7 @@ export function startCluster(bucket: string): Promise<ProcessCluster> {
     settings: {
       'super-user': 'admin',
       'remote-storage': bucket,
-      'backup-interval-ms': '2000',
+      'backup-interval-ms': '10000',
       'cleaner-check-ms': '1000',
       // Ticks are judged by their CPU time. A busy machine must not move the leaders.
       'session-ms': '30000',

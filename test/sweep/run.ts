@@ -8,7 +8,6 @@ import type { Client } from '../../client/index.ts';
 import type { ProcessCluster } from '../support/process-cluster.ts';
 import { parseToolOptions } from '../support/tool-options.ts';
 import {
-  awaitBackup,
   compact,
   expectLoaded,
   type Inventory,
@@ -111,7 +110,10 @@ async function sweepSource(cluster: ProcessCluster): Promise<Inventory | undefin
     restart(cluster).then(() => expectLoaded(cluster, inventory)),
   );
   await report.step('compaction after the restart', () => compact(cluster, admin));
-  await report.step('the backup', () => awaitBackup(cluster));
+  await report.step(
+    'the backup',
+    async () => void (await admin.admin.backups.create({ timeoutMs: 120_000 })),
+  );
   return inventory;
 }
 

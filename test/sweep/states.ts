@@ -412,6 +412,12 @@ const queueStates = [
     'Receive|DescribeQueue|Kafka/(ShareFetch|ShareGroupDescribe|DescribeShareGroupOffsets)',
     readyJob,
   ),
+  state(
+    'a new queue',
+    'RestoreQueue',
+    [...newQueue, { fromOffset: 0, startOffset: 0, offset: 0, count: 1, endOffset: 1 }],
+    { isAdministrative: true },
+  ),
   state('an acquired job', 'ListJobs|CancelJob', [...acquired('Receive'), jobOffset, { state: 1 }]),
   state('a delayed job', 'RetryJob', [
     ...acquired('Receive'),
@@ -456,6 +462,10 @@ const clusterStates = [
     { replicas: 1 },
   ]),
   state('a preferred leader', 'Kafka/ElectLeaders', [], { refusal: /ELECTION_NOT_NEEDED/ }),
+  state('a backup', 'CreateRecoveryPoint', [{ waitedMs: 1e9 }], { isAdministrative: true }),
+  state('a backup', 'HoldRecoveryPoint', [{ sequence: 1, release: true }], {
+    isAdministrative: true,
+  }),
   state('a coordinator', 'RepairCoordinator', [{ topic: '__groups' }]),
   state('the quorum', 'Kafka/DescribeQuorum', [{ topicName: '__cluster_metadata' }]),
   state('the feature level', 'FinalizeFeatures|Kafka/UpdateFeatures', [

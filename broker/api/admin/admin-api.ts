@@ -40,6 +40,7 @@ import type { BatchInspector } from '../../storage/compression/batch-inspector.t
 import { type Admission, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
+import { type BackupService, visibleBlocker } from './backup-api.ts';
 import { type DeleteRecordsRequest, deleteRecords } from './delete-records.ts';
 import {
   type ClusterDescription,
@@ -73,8 +74,7 @@ export interface AdminApiOptions {
   readonly settings: readonly SettingDescription[];
   readonly coordinators: readonly AnyCoordinator[];
   readonly queueHolds?: Pick<QueueHolds, 'holdingQueues'>;
-  /** Undefined if the node has no bucket. */
-  readonly remoteStorage?: { markBucket(): Promise<void> } | undefined;
+  readonly backups: BackupService;
 }
 
 export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings'> {
@@ -87,6 +87,8 @@ export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings
 type Permission = readonly [Operation, Resource];
 
 const maxHoldingQueues = 20;
+/** How long a deletion waits for the backup to have the topic's last records. */
+const maxTailWaitMs = 10_000;
 
 const alterCluster = (): Permission => ['alter', { kind: 'cluster' }];
 
@@ -162,6 +164,8 @@ export class AdminApi {
     if (kind !== 'createTopic' || !admission.allows(context, 'create', { kind: 'cluster' }))
       admission.authorize(context, ...requiredPermission[kind](request));
     if (kind === 'createTopic') this.#checkCreation(context, request as AdminChange<'createTopic'>);
+    if (kind === 'deleteTopic')
+      await this.#saveTail(context, request as AdminChange<'deleteTopic'>);
     if (kind === 'alterUser')
       checkNotSuperUser(request as AdminChange<'alterUser'>, this.#options.settings);
     const config = newTopicSettings[kind]?.(request);
@@ -349,6 +353,7 @@ export class AdminApi {
     this.#options.admission.authorize(context, 'describe', { kind: 'cluster' });
     const { admission, metadata, storage, queueHolds } = this.#options;
     const local = storage();
+    const backup = this.#options.backups.status;
     const holdingQueues = (queueHolds?.holdingQueues() ?? [])
       .filter(
         ({ queue, topic }) =>
@@ -365,6 +370,7 @@ export class AdminApi {
       failedCoordinators: this.#options.coordinators.flatMap((each) => each.failures()),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
       holdingQueues,
+      backup: backup && { ...backup, blocker: visibleBlocker(admission, context, backup.blocker) },
     };
   }
 
@@ -490,9 +496,9 @@ export class AdminApi {
     context: RequestContext,
     { validateOnly }: AdminChange<'createTopic' | 'alterTopic'>,
   ): Promise<void> {
-    const { metadata, remoteStorage, nodeId } = this.#options;
+    const { metadata, backups, nodeId } = this.#options;
     requireLoaded(metadata.image);
-    if (remoteStorage === undefined) {
+    if (backups.status === undefined) {
       const message = `cannot set remote.storage.enable=true: broker ${nodeId} has no bucket; start every broker with --remote-storage`;
       throw new HighwaterError('INVALID_CONFIG', message, {
         details: { setting: 'remote.storage.enable' },
@@ -502,7 +508,16 @@ export class AdminApi {
     const earlier = await this.#findTopic(context, ({ topics }) =>
       topics.values().find(({ settings }) => settings.remoteStorage),
     );
-    if (earlier === undefined) await remoteStorage.markBucket();
+    if (earlier === undefined) await backups.markBucket();
+  }
+
+  /** Leaves half of the request's time for the deletion itself. */
+  async #saveTail(context: RequestContext, { name }: AdminChange<'deleteTopic'>): Promise<void> {
+    const { backups, clock } = this.#options;
+    if (backups.status === undefined) return;
+    const topic = await this.#findTopic(context, (image) => topicNamed(image, name));
+    const timeoutMs = Math.min(maxTailWaitMs, (context.deadlineMs - clock.now()) / 2);
+    if (topic !== undefined && timeoutMs >= 1) await backups.saveTail(topic.topicId, timeoutMs);
   }
 
   #storage(): LocalStorage {

@@ -15,6 +15,7 @@ import type { AdminChange } from '../../cluster/controller-gateway.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { AssignedShareMember } from '../../coordinator/group/share-groups.ts';
+import type { RestoredProgress } from '../../queue/core/restored-progress.ts';
 import type { QueuePartitionStats, QueueProgress } from '../../queue/queue-progress.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
 import { groupPage } from '../group/group-api.ts';
@@ -75,6 +76,8 @@ export interface QueueReset {
   readonly offsets: readonly StartOffset[];
   readonly createIfMissing?: boolean;
 }
+
+interface QueueRestore extends RestoredProgress, Omit<JobRef, 'offset'> {}
 
 /** With the largest possible settings, a page still fits in a 4 MiB message. */
 const queuesPerPage = 500;
@@ -272,6 +275,21 @@ export class QueueAdminApi {
         context.signal.throwIfAborted();
         await progress.reset(name, partition, offset);
       }),
+    );
+  }
+
+  /** Sets a partition's progress from a backup. No quota limits it, so it is for administrators. */
+  async restore(context: RequestContext, request: QueueRestore): Promise<void> {
+    const { admission, progress } = this.#options;
+    const { name, topic, partition, endOffset } = request;
+    admission.authorize(context, 'alter', { kind: 'cluster' });
+    authorizeQueue(this.#options, context, 'read', name);
+    await findQueue(this.#options, context, name);
+    const found = this.checkStart(context, { topic, partition, offset: endOffset });
+    if ('code' in found) throw failureToError(found);
+    await this.#checkNoWorkers(name, 'restore');
+    await admission.audited(context, 'restoreQueue', { name, topic, partition, endOffset }, () =>
+      progress.restore(name, found, request),
     );
   }
 

@@ -23,7 +23,7 @@ export class Replay {
     this.#next = logEnd;
   }
 
-  /** Covers every offset below `end`. Those that `buffers` lack get no records. */
+  /** Covers exactly the offsets below `end`. Those that `buffers` lack get no records. */
   *requests(buffers: readonly Buffer[], end: number): Generator<Buffer> {
     const pending: Buffer[] = [];
     let bytes = 0;
@@ -39,7 +39,8 @@ export class Replay {
   *#batches(buffers: readonly Buffer[], end: number): Generator<Buffer> {
     for (const buffer of buffers)
       for (const header of batchHeaders(buffer)) {
-        if (header.recordCount === 0 || header.lastOffset < this.#next) continue;
+        if (header.recordCount === 0 || header.lastOffset < this.#next || header.baseOffset >= end)
+          continue;
         yield* this.#gapUpTo(header.baseOffset);
         this.#next = header.lastOffset + 1;
         yield withoutProducer(buffer, header);

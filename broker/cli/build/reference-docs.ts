@@ -6,6 +6,7 @@
 import {
   brokerSettings,
   deadLetterSettings,
+  lockSettings,
   stateSettings,
 } from '../../../proto/model/broker-settings.ts';
 import { errorTable } from '../../../proto/model/errors.ts';
@@ -122,7 +123,7 @@ function configurationDocument(topicSettings: readonly SettingDefinition[]): str
     '',
     'These can be set only for all brokers, like the [defaults for topics](#cluster-wide-defaults).',
     '',
-    ...table([...deadLetterSettings, ...stateSettings]),
+    ...table([...deadLetterSettings, ...stateSettings, ...lockSettings]),
     '',
   ].join('\n');
 }

@@ -1,6 +1,7 @@
 /** The lock coordinator: the coordinator runtime on `__locks`, keyed by lock name. */
 
 import { brokerMethods } from '../../../proto/link/methods.ts';
+import { lockEpochBase } from '../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
 import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
@@ -33,12 +34,13 @@ const topic = {
 
 export function createLockCoordinator(options: LockCoordinatorOptions): LockCoordinator {
   const { brokerLeaseMs, counters, calls } = options;
+  const epochBase = (): number => lockEpochBase(options.image());
   const runtime = new CoordinatorRuntime(
     {
       topic,
       stateKind: 'locks',
       createShard: (shard, partition) =>
-        new LockShard({ ...shard, partition, brokerLeaseMs, counters }),
+        new LockShard({ ...shard, partition, brokerLeaseMs, counters, epochBase }),
     },
     options,
   );

@@ -28,6 +28,8 @@ export interface LockShardOptions extends ShardOptions {
   readonly partition: number;
   /** How long a deposed coordinator may still believe that it leads. */
   readonly brokerLeaseMs: number;
+  /** Keeps the tokens of a restored cluster above those of the lost one. */
+  readonly epochBase: () => number;
   readonly counters: { grants: number; expirations: number };
 }
 
@@ -45,7 +47,6 @@ export interface LockWait {
 export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
   readonly #options: LockShardOptions;
   readonly #clock: Clock;
-  readonly #source: TokenSource;
   /** By lock name: called after each change of that lock. */
   readonly #listeners = new Map<string, Set<() => void>>();
 
@@ -53,7 +54,11 @@ export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
     super(lockMachine, options);
     this.#options = options;
     this.#clock = options.clock;
-    this.#source = { epoch: options.log.epoch, partition: options.partition };
+  }
+
+  get #source(): TokenSource {
+    const { log, partition, epochBase } = this.#options;
+    return { epoch: epochBase() + log.epoch, partition };
   }
 
   /** Creates or renews a claim and waits for its grant. Resolves to the token, or 0 without one. */

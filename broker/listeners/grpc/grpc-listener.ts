@@ -39,6 +39,19 @@ export function registerGrpcServices(
   registerMetadataService(router, api);
   registerLockService(router, api);
   registerAdminService(router, api);
+  registerBackupMethods(router, api);
+}
+
+function registerBackupMethods(router: MethodRouter, { backups }: BrokerApi): void {
+  router.unary(adminService.describeBackup, (context, { topic }) =>
+    backups.describe(context, topic),
+  );
+  router.unary(adminService.createRecoveryPoint, (context, { waitedMs }) =>
+    backups.createPoint(context, waitedMs),
+  );
+  router.unary(adminService.holdRecoveryPoint, (context, request) =>
+    backups.hold(context, request).then(() => ({})),
+  );
 }
 
 function registerMetadataService(router: MethodRouter, { metadata }: BrokerApi): void {

@@ -15,6 +15,9 @@ export function registerQueueService(
   router.unary(queueService.resetQueue, (context, request) =>
     queues.reset(context, request).then(() => ({})),
   );
+  router.unary(queueService.restoreQueue, (context, request) =>
+    queues.restore(context, request).then(() => ({})),
+  );
   router.unary(queueService.listJobs, (context, request) => queues.listJobs(context, request));
   for (const action of ['cancelJob', 'retryJob'] as const)
     router.unary(queueService[action], (context, request) =>

@@ -11,6 +11,7 @@ import { anonymousName, type StateCharge } from '../../../proto/model/client-sta
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber, type TopicIdPartition, type TopicRef } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import type { Steps } from '../../../proto/model/steps.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
@@ -214,13 +215,26 @@ export function decideWrite(
   ];
 }
 
+/** A part of a share partition's state in a backup. The blocks before `fromBlock` are kept. */
+export interface RestoredBlocks {
+  readonly fromBlock?: number | undefined;
+  readonly blocks: readonly EncodedBlock[];
+}
+
 /** Ends the session, and starts again at the request's position. Without one, deletes everything. */
-export function decideReplace(store: ShareStore, request: SessionRequest): QueueRecord[] {
-  const { share, position } = request;
+export function decideReplace(
+  store: ShareStore,
+  request: SessionRequest & Partial<RestoredBlocks>,
+): QueueRecord[] {
+  const { share, position, fromBlock, blocks = [] } = request;
   const head = { ...headOfSession(store, request), session: '', position };
   if (position === undefined) return shareRemoval(store, share);
   // With the head first, an interrupted reset repeats records instead of skipping them.
-  return [{ kind: 'head', share, head }, ...blockRemovals(store, share)];
+  return [
+    { kind: 'head', share, head },
+    ...blockRemovals(store, share, fromBlock),
+    ...blocks.map((block) => ({ kind: 'block', share, ...block }) as const),
+  ];
 }
 
 /**
@@ -253,6 +267,25 @@ export function readBlocks(
   );
 }
 
+export interface SharesCopy {
+  readonly shares: { readonly share: string; readonly position: SharePosition }[];
+  readonly blocks: (EncodedBlock & { readonly share: string })[];
+}
+
+/** Lists the share partitions for a backup. A position and its blocks are taken in the same step. */
+export function* copyShares(store: ShareStore): Steps<SharesCopy> {
+  const copy: SharesCopy = { shares: [], blocks: [] };
+  for (const share of [...store.heads.keys()]) {
+    const position = store.heads.get(share)?.position;
+    if (position === undefined) continue;
+    const blocks = store.blocks.get(share) ?? new Map<number, Buffer>();
+    copy.shares.push({ share, position });
+    for (const [block, value] of blocks) copy.blocks.push({ share, block, value });
+    yield 1 + blocks.size;
+  }
+  return copy;
+}
+
 /** Removes and returns as many leading blocks as one call may carry. */
 export function takePage(blocks: EncodedBlock[]): EncodedBlock[] {
   let count = 0;
@@ -264,14 +297,11 @@ export function takePage(blocks: EncodedBlock[]): EncodedBlock[] {
   return blocks.splice(0, count);
 }
 
-function blockRemovals(store: ShareStore, share: string): QueueRecord[] {
+function blockRemovals(store: ShareStore, share: string, fromBlock = 0): QueueRecord[] {
   const value = Buffer.alloc(0);
-  return Array.from(store.blocks.get(share)?.keys() ?? [], (block) => ({
-    kind: 'block',
-    share,
-    block,
-    value,
-  }));
+  return [...(store.blocks.get(share)?.keys() ?? [])]
+    .filter((block) => block >= fromBlock)
+    .map((block) => ({ kind: 'block', share, block, value }));
 }
 
 function headOfSession(store: ShareStore, { share, session }: SessionRequest): ShareHead {

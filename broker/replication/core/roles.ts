@@ -36,7 +36,10 @@ export function onMetadata(
     before === undefined ||
     metadata.leaderEpoch > before.leaderEpoch ||
     metadata.leader !== before.leader;
-  if (hasNewRole) takeRole(state, metadata, effects);
+  // A replica that was waiting for the bucket leads once tiering is turned off.
+  const hasLeftBucket =
+    before?.settings.isTiered && !metadata.settings.isTiered && waitsToLead(state);
+  if (hasNewRole || hasLeftBucket) takeRole(state, metadata, effects);
   else if (state.role.kind === 'leader') {
     forgetRemovedFollowers(state.role, before, metadata, effects);
     if (metadata.partitionEpoch > state.role.committed.partitionEpoch) {

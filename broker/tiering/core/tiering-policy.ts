@@ -1,8 +1,5 @@
 /** Decides what a leader uploads next, and what may be deleted from the disks and the bucket. */
 
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
-import type { TopicId } from '../../../proto/model/ids.ts';
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { TopicSettings } from '../../../proto/model/topic-settings.ts';
@@ -15,13 +12,18 @@ export interface UploadInput {
   readonly stableEnd: Offset;
   /** The offset below which records have expired, or a client wants them deleted. */
   readonly deleteBefore: number;
-  /** Whether the waiting records fill an object, or have waited for the upload interval. */
+  /** No recovery point needs the records below this offset. */
+  readonly keepFrom: number;
+  /** Whether the waiting records fill an object, have waited long enough, or are wanted now. */
   readonly isUploadDue: boolean;
   readonly objectsPerPage: number;
 }
 
 export type UploadStep =
-  | { readonly kind: 'upload' | 'raise-start' | 'delete-local' | 'skip'; readonly to: Offset }
+  | {
+      readonly kind: 'upload' | 'raise-start' | 'release' | 'delete-local' | 'skip';
+      readonly to: Offset;
+    }
   | { readonly kind: 'write-page' | 'report-gap' };
 
 /** The leader's next step, or undefined if it has nothing to do. */
@@ -30,6 +32,8 @@ export function nextUploadStep(manifest: Manifest, input: UploadInput): UploadSt
   const { localStart, stableEnd, deleteBefore } = input;
   const start = offset(Math.min(deleteBefore, endOffset));
   if (start > startOffset) return { kind: 'raise-start', to: start };
+  const needed = offset(Math.min(input.keepFrom, startOffset));
+  if (needed > manifest.retainedOffset) return { kind: 'release', to: needed };
   if (hasGap(manifest, localStart)) return { kind: 'report-gap' };
   // Before the topic was tiered, retention may have gone further here than on the first uploader.
   if (localStart > endOffset) return { kind: 'skip', to: localStart };
@@ -97,21 +101,4 @@ export function expiredEnd(
  */
 export function isAbandoned(objectSequence: number, manifest: Manifest): boolean {
   return objectSequence <= manifest.sequence;
-}
-
-/**
- * Whether the image proves that the topic's deletion was committed (rule 6.14). A topic is also
- * absent from another cluster's image, from an older one, and perhaps after a quorum recovery.
- */
-export function isTopicDeleted(
-  topicId: TopicId,
-  manifest: Manifest,
-  image: MetadataImage,
-): boolean {
-  return (
-    !image.topics.has(topicId) &&
-    image.clusterId === manifest.clusterId &&
-    image.revision > manifest.revision &&
-    !spansQuorumRecovery(manifest, image)
-  );
 }

@@ -19,6 +19,7 @@ import {
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import type { Output } from '../output.ts';
+import { compareWithBackup } from './elect-backup.ts';
 
 /** A transfer normally takes milliseconds, but up to a session timeout if the leader hangs. */
 const transferTimeoutMs = 10_000;
@@ -93,6 +94,7 @@ async function electPartition(client: Client, context: CommandContext): Promise<
   if (context.has('dry-run')) {
     if (candidates.length > 0 || before?.leader === undefined) {
       printCandidates(context, candidates);
+      await compareWithBackup(client, target.topic, [{ ...target, candidates }], context);
       warnAboutUnresponsive(context, target, before, candidates);
     } else printTransferPreview(context, target, before, { wanted, blockedReason });
     return exitCodes.ok;
@@ -102,6 +104,12 @@ async function electPartition(client: Client, context: CommandContext): Promise<
     return awaitTransfer(client, target, { wanted, former: before?.leader }, context);
   printCandidates(context, candidates);
   await printElectedLeader(client, target, context, candidates);
+  await compareWithBackup(
+    client,
+    target.topic,
+    [{ ...target, candidates, winner: leader }],
+    context,
+  );
   return exitCodes.ok;
 }
 
@@ -295,11 +303,12 @@ function lostNodesOption(context: CommandContext): number[] | undefined {
 }
 
 async function electInTopic(
-  { admin }: Client,
+  client: Client,
   topic: string,
   lostNodes: readonly number[],
   context: CommandContext,
 ): Promise<Attempt[]> {
+  const { admin } = client;
   const { signal } = context;
   const attempt = async (state: PartitionInfo): Promise<Attempt> => {
     const target = { topic, partition: state.partition };
@@ -343,6 +352,12 @@ async function electInTopic(
   }));
   const warning = minIsrWarning(after, survivors);
   if (warning !== undefined) context.output.note(warning);
+  const elections = attempts.map(({ state, candidates }) => ({
+    partition: state.partition,
+    candidates,
+    winner: state.leader,
+  }));
+  await compareWithBackup(client, topic, elections, context);
   return attempts;
 }
 

@@ -2,6 +2,7 @@
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
+import { describeAge } from '../../admin/backup-admin.ts';
 import type { ClusterHealth } from '../../admin/health.ts';
 import { integerOption } from '../arguments.ts';
 import {
@@ -14,7 +15,7 @@ import {
 import { clusterOptions, withClient } from '../connection.ts';
 import { pollIntervalMs } from '../progress.ts';
 
-type Verdict = Pick<ClusterHealth, 'status' | 'problems' | 'notes'>;
+type Verdict = Pick<ClusterHealth, 'status' | 'problems' | 'notes' | 'backup'>;
 
 const exitCodeByStatus = {
   healthy: exitCodes.ok,
@@ -64,17 +65,23 @@ function createReporter(context: CommandContext): Reporter {
   const waitMs = isWaiting ? (integerOption(context, 'wait-timeout', 0) ?? 0) : 0;
   const deadlineMs = clock.now() + waitMs;
   let previous = '';
-  return ({ status, problems, notes }) => {
+  return ({ status, problems, notes, backup }) => {
     const isFinal = !isWatching && (status === 'healthy' || clock.now() >= deadlineMs);
     const headline =
       status === 'unknown' ? 'The health of the cluster is unknown.' : `The cluster is ${status}.`;
     const text = [headline, ...problems, ...notes].join('\n  ');
-    if (text === previous && !isFinal) return undefined;
-    previous = text;
+    // An age that grows is no news.
+    const news = text.replace(/ is \d+ \w+ old/, '');
+    if (news === previous && !isFinal) return undefined;
+    previous = news;
     const time = new Date(clock.wall()).toISOString();
+    const ageMs = backup?.ageMs;
+    const isAgeShown = ageMs === undefined || news !== text;
+    const age = isAgeShown ? '' : `\n  The newest recovery point is ${describeAge(ageMs)} old.`;
     if (isWaiting && !isFinal) output.note(`Waiting: ${[...problems, ...notes].join(' ')}`);
-    else if (output.isJson) output.value({ time, status, problems, notes });
-    else output.print(isWatching ? `${time}  ${text}` : text);
+    else if (output.isJson)
+      output.value({ time, status, problems, notes, ...(backup && { recoveryPointAgeMs: ageMs }) });
+    else output.print(`${isWatching ? `${time}  ` : ''}${text}${age}`);
     return isFinal ? exitCodeByStatus[status] : undefined;
   };
 }

@@ -8,6 +8,7 @@ import { PartitionTable } from '../components/partition-table.tsx';
 import { SampleTraffic } from '../components/sample-traffic.tsx';
 import type { PartitionView } from '../core/cluster-state.ts';
 import {
+  formatAge,
   formatByteRate,
   formatCompact,
   formatCount,
@@ -93,6 +94,7 @@ function SummaryTiles({ partitions }: { readonly partitions: readonly PartitionV
       ) : (
         <Tile name="Controller" value="?" note="no contact, may be stale" tone="bad" />
       )}
+      <BackupTile />
       <Tile
         name="Writes"
         value={sample ? formatByteRate(sample.writtenBytesPerSecond) : '–'}
@@ -105,6 +107,21 @@ function SummaryTiles({ partitions }: { readonly partitions: readonly PartitionV
       />
     </dl>
   );
+}
+
+/** Shown if the cluster has a bucket. The broker that makes the recovery points knows best. */
+function BackupTile() {
+  const reports = store.cluster.nodes.flatMap(
+    ({ state, stats }) => (state === 'active' && stats?.backup) || [],
+  );
+  const backup = reports.find(({ isCoordinator }) => isCoordinator) ?? reports[0];
+  if (backup === undefined) return null;
+  const value = backup.ageMs === null ? 'none' : formatAge(backup.ageMs);
+  if (backup.isFailing)
+    return (
+      <Tile name="Recovery point" value={value} note="overdue, see cluster health" tone="bad" />
+    );
+  return <Tile name="Recovery point" value={value} note="age of the newest" />;
 }
 
 function healthTiles(partitions: readonly PartitionView[]): TileProps[] {

@@ -69,6 +69,7 @@ export function serveApi(
     transactions: undefined as never,
     storage: () => undefined,
     settings: [],
+    backups: { status: undefined } as never,
     lockCoordinator: undefined as never,
     queueCoordinator: undefined as never,
     logger: silentLogger,

@@ -3,12 +3,10 @@ import { cp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
-import { ClusterBackup } from '../../../broker/backup/cluster-backup.ts';
 import { Replay } from '../../../broker/backup/core/replay.ts';
 import { ClientRestoreTarget } from '../../../broker/cli/restore-target.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
 import { until } from '../../../broker/testing/cluster-view.ts';
-import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
 import { type Client, connect } from '../../../client/index.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { queueService } from '../../../proto/generated/highwater/v1/queue.ts';
@@ -18,7 +16,7 @@ import { restoreGuard } from '../../../proto/model/restore.ts';
 import { setAttributes } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
-import { backedUpOffsets, runHighwater } from '../../support/backup-commands.ts';
+import { runHighwater } from '../../support/backup-commands.ts';
 
 const { root, dispose } = await scratch();
 const original = join(root, 'original');
@@ -27,8 +25,8 @@ const remote = { 'remote.storage.enable': 'true', 'remote.upload.interval.ms': '
 const restoredRecords = ['1 plain', '4 committed', '6 last'];
 let ordersId = '';
 
-async function open(bucket: string) {
-  const settings = { 'remote-storage': `file://${bucket}`, 'backup-interval-ms': '100' };
+async function open(bucket: string, others: Record<string, string> = {}) {
+  const settings = { 'remote-storage': `file://${bucket}`, ...others };
   const cluster = await startCluster({ nodes: 1, settings });
   const hw = await connect({ brokers: cluster.brokers });
   return {
@@ -49,14 +47,6 @@ async function committed(hw: Client): Promise<string[]> {
   return (await hw.groups.describe('billing')).partitions
     .map((entry) => `${entry.topic} ${entry.committedOffset}`)
     .sort();
-}
-
-function bucketShows(bucket: string, ...patterns: RegExp[]): Promise<unknown> {
-  return until(
-    () => runHighwater(`storage verify --from file://${bucket}`),
-    ({ output }) => patterns.every((pattern) => pattern.test(output)),
-    'the bucket is current',
-  );
 }
 
 async function copyOfBucket(name: string): Promise<string> {
@@ -133,11 +123,8 @@ beforeAll(async () => {
   await hw.admin.users.set('shop', { password: 'a long password' });
   await hw.admin.quotas.set('User:shop', { connections: 5 });
   await hw.admin.acls.grant({ principal: 'User:shop', topic: 'orders', operations: ['read'] });
-  await bucketShows(original, /acls +1/, /orders +0 +1 +7 /, /prices +0 +1 +7 /);
-  await until(
-    () => backedUpOffsets(new DirectoryStore('', original), 'billing'),
-    (sum) => sum === 5,
-    'the offsets are copied',
+  expect((await lost.run('backup now')).output).toMatch(
+    /records of "local" are not backed up.*\nMade recovery point/,
   );
 });
 afterAll(dispose);
@@ -150,33 +137,44 @@ it('storage verify warns of the topics whose records are not backed up', async (
 
 describe('cluster restore', () => {
   it('restores a group whose offsets do not fit in one request', { tags: 'slow' }, async () => {
-    const bucket = await copyOfBucket('many-offsets');
-    for (const backup of await ClusterBackup.list(new DirectoryStore('', bucket)))
-      for await (const copy of backup.allOffsets())
-        await copy.update(1_000, (previous) => ({
-          copiedAtMs: 1,
-          offsets: (previous?.offsets ?? [])
-            .filter((entry) => entry.topicId === ordersId)
-            .flatMap((entry) =>
-              Array.from({ length: 4_200 }, () => ({ ...entry, metadata: 'x'.repeat(4_096) })),
-            ),
-        }));
-    await using cluster = await open(bucket);
+    const bucket = join(root, 'many-offsets');
+    const partitions = Array.from({ length: 1_200 }, (_, index) => partitionNumber(index));
+    {
+      await using lost = await open(bucket);
+      await lost.hw.admin.createTopic({ name: 'wide', partitions: partitions.length });
+      await lost.hw.groups.reset('billing', { topic: 'wide', to: 'earliest' });
+      const entry = {
+        topicId: noTopicId,
+        topic: 'wide',
+        position: { offset: offset(0), leaderEpoch: leaderEpoch(0) },
+        metadata: 'x'.repeat(4_096),
+      };
+      for (const part of [partitions.slice(0, 600), partitions.slice(600)]) {
+        const offsets = part.map((partition) => ({ ...entry, partition }));
+        await lost.hw.context.calls.call(groupService.commitOffsets, {
+          group: 'billing',
+          memberId: '',
+          generation: 0,
+          offsets,
+        });
+      }
+      await lost.run('backup now');
+    }
+    await using cluster = await open(join(root, 'many-offsets-target'));
     expect(await cluster.run(`cluster restore --from file://${bucket}`)).toMatchObject({ code: 0 });
-    expect(await committed(cluster.hw)).toEqual(['orders 4']);
+    expect(await committed(cluster.hw)).toHaveLength(partitions.length);
   });
 
   it.each([
     ['copy', ''],
-    ['take over', '--take-over'],
+    ['take over', '--take-over --force'],
   ])('can %s a lost cluster, after a dry run that changes nothing', async (action, flag) => {
-    const bucket = await copyOfBucket(`whole${flag}`);
-    await using cluster = await open(bucket);
+    const bucket = await copyOfBucket(`whole-${flag.length}`);
+    await using cluster = await open(flag === '' ? join(root, 'clone') : bucket);
     const { hw, run } = cluster;
     const { output } = await run(`cluster restore --from file://${bucket} --dry-run ${flag}`);
     expect(output).toMatch(new RegExp(`orders +0 +${action} +1 +1 +7 `));
-    expect(output).toContain('Missing: the records of "local"');
-    expect(output).toContain('rewinding 1 group offset in "local"');
+    expect(output).toContain('Warning: the records of "local"');
     expect(await hw.admin.listTopics()).toEqual([]);
 
     const restore = `cluster restore --from file://${bucket} ${flag}`;
@@ -199,9 +197,15 @@ describe('cluster restore', () => {
       await hw.producer().send({ topic, key: 'new', value: 'new' });
       expect(await readAll(hw, topic)).toEqual([...restoredRecords, '7 new']);
     }
-    expect((await run(restore)).output).toContain(
-      'topic "orders" already exists, and is left as it is',
-    );
+    expect(await run(restore)).toMatchObject({
+      code: 0,
+      output: expect.stringMatching(/orders .* done/) as unknown,
+    });
+    await run('backup now');
+    expect(await run('cluster health')).toMatchObject({
+      code: 0,
+      output: expect.stringContaining('The newest recovery point is') as unknown,
+    });
     await until(
       () => run('topic describe orders'),
       (result) => result.output.includes('REMOTE-BYTES'),
@@ -213,13 +217,13 @@ describe('cluster restore', () => {
 it("a restore changes neither its topics' inherited settings nor those of existing topics", {
   tags: 'slow',
 }, async () => {
-  const bucket = await copyOfBucket('defaults');
-  await using cluster = await open(bucket);
+  const bucket = original;
+  await using cluster = await open(join(root, 'defaults'));
   const { hw, run } = cluster;
   await hw.admin.createTopic({ name: 'existing' });
   await hw.admin.alterTopicDefaults({ 'retention.bytes': 1 });
   expect((await run(`cluster restore --from file://${bucket}`)).output).toContain(
-    'Missing: the topic default retention.ms=2592000000',
+    'Warning: the topic default retention.ms=2592000000',
   );
   const configOf = async (name: string) => (await hw.admin.describeTopic(name)).config;
   expect(await configOf('orders')).toMatchObject({
@@ -237,12 +241,28 @@ it('a restore does not adopt a default replication factor that the cluster canno
     await using lost = await open(bucket);
     await lost.hw.admin.alterTopicDefaults({ 'default.replication.factor': 3 });
     await lost.hw.admin.createTopic({ name: 'orders', replicationFactor: 1, config: remote });
-    await bucketShows(bucket, /orders/);
+    await lost.run('backup now');
   }
   await using cluster = await open(join(root, 'narrow'));
   const { output } = await cluster.run(`cluster restore --from file://${bucket}`);
-  expect(output).toContain('Missing: the topic default default.replication.factor=3');
+  expect(output).toContain('Warning: the topic default default.replication.factor=3');
   await cluster.hw.admin.createTopic({ name: 'later' });
+});
+
+it('a takeover from a running cluster is refused, and leaves it healthy', async () => {
+  const bucket = join(root, 'alive');
+  await using production = await open(bucket, { 'backup-interval-ms': '200' });
+  await production.hw.admin.createTopic({ name: 'orders', partitions: 1, config: remote });
+  await production.run('backup now');
+  await using rehearsal = await open(bucket);
+  for (const line of [`cluster restore --from file://${bucket} --take-over`, 'backup take-over'])
+    expect(await rehearsal.run(line)).toMatchObject({
+      code: 1,
+      output: expect.stringContaining('is still running') as unknown,
+    });
+  expect((await rehearsal.run('cluster health')).output).toContain('the bucket belongs to cluster');
+  for (const line of ['backup now', 'cluster health'])
+    expect(await production.run(line)).toMatchObject({ code: 0 });
 });
 
 describe('in a cluster that is in use', () => {
@@ -251,13 +271,19 @@ describe('in a cluster that is in use', () => {
   beforeAll(async () => {
     bucket = await copyOfBucket('in-use');
     cluster = await open(bucket);
+    expect((await cluster.run(`cluster restore --from file://${bucket}`)).output).toContain(
+      'If that cluster is gone, add --take-over',
+    );
+    expect((await cluster.run('backup take-over --force')).output).toContain(
+      'of the former owner is held',
+    );
     await cluster.hw.admin.createTopic({
       name: 'prices',
       partitions: 1,
       config: { ...remote, 'cleanup.policy': 'compact' },
     });
     await cluster.hw.producer().send({ topic: 'prices', key: 'a', value: 'a' });
-    await bucketShows(bucket, /prices +0 +0 +1 /);
+    await cluster.run('backup now');
   });
   afterAll(() => cluster[Symbol.asyncDispose]());
 
@@ -265,8 +291,14 @@ describe('in a cluster that is in use', () => {
     ['topic restore orders --take-over --from OWN', 'has already issued producer IDs'],
     ['topic restore orders --take-over --from OTHER', 'as the remote-storage of every broker'],
     ['topic restore prices --from OTHER', 'choose another name with --as'],
-    ['topic restore prices --from OWN', 'choose one with --cluster'],
-    ['topic restore absent --from OWN', 'has no backup of topic "absent"'],
+    ['cluster restore --from OWN', 'Missing: topic "prices", because this cluster has another'],
+    ['cluster restore --from OWN --dry-run', 'Missing: topic "prices"'],
+    ['topic restore absent --from OWN', 'has a topic "absent"'],
+    ['topic restore orders --from OWN --at 2001-01-01', 'there is no recovery point at or before'],
+    ['topic restore orders --from OWN --at yesterday', 'expected a time such as'],
+    ['cluster restore --from OWN --force', '--force requires --take-over'],
+    ['cluster restore --from OWN --progress-only', '--progress-only requires --at'],
+    ['backup hold 999', 'there is no recovery point 999'],
     ['cluster restore', '--from is required'],
     ['storage verify --from OWN/typo', 'nothing can be restored'],
   ])('%s fails with: %s', async (line, message) => {
@@ -286,13 +318,24 @@ describe('in a cluster that is in use', () => {
     });
     for (const end of ['1', '2']) {
       await hw.producer().send({ topic: 'stock', key: end, value: end });
-      await bucketShows(bucket, new RegExp(`stock +0 +0 +${end} `));
+      if (end === '1') await run('backup now');
     }
     await hw.admin.deleteTopic('stock');
     expect((await run(`topic restore stock --from file://${bucket}`)).output).toContain(
       'is complete',
     );
     expect(await readAll(hw, 'stock')).toEqual(['0 1', '1 2']);
+  });
+
+  it('backup list shows which points are held, with or without the cluster', async () => {
+    const { hw, run } = cluster;
+    const { sequence } = await hw.admin.backups.create();
+    await run(`backup hold ${sequence}`);
+    const held = new RegExp(`^${sequence} .* an operator$`, 'm');
+    for (const line of ['backup list', `backup list --from file://${bucket}`])
+      expect((await run(line)).output).toMatch(held);
+    await run(`backup release ${sequence}`);
+    expect((await run('backup list')).output).not.toMatch(held);
   });
 
   it('a damaged object is reported, and stops a restore until it is repaired or given up', async () => {
@@ -313,10 +356,10 @@ describe('in a cluster that is in use', () => {
 
     await rm(path);
     expect((await run(`storage verify --quick ${from}`)).output).toMatch(
-      /Problem: orders\/0: .* is missing/,
+      /Problem: offsets \d to 6 of orders\/0: .* is missing/,
     );
     expect((await run(`topic restore orders --as partial --accept-loss ${from}`)).output).toMatch(
-      /Missing: offsets \d to 6 .*is complete/s,
+      /Missing: offsets \d to 6 .*has finished without/s,
     );
     expect(await hw.producer().send({ topic: 'partial', value: '' })).toMatchObject({ offset: 7n });
 
@@ -361,6 +404,9 @@ describe('in a cluster that is in use', () => {
     await expect(target.append(partition, gap(0, 1))).rejects.toThrow('is not being restored');
     await hw.producer().send({ topic: 'far', value: 'next' });
     expect(await readAll(hw, 'far')).toEqual(['10000000000 next']);
-    await bucketShows(bucket, /far +0 +\d+ +10000000001 /, /0 problems/);
+    await cluster.run('backup now');
+    expect((await cluster.run(`storage verify --from file://${bucket}`)).output).toMatch(
+      /far +0 +\d+ +10000000001 .* 0 problems/s,
+    );
   });
 });

@@ -2,7 +2,7 @@ import { mkdir, readdir, symlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { withFormatCheck } from '../../../broker/backup/bucket-check.ts';
-import { joinPages } from '../../../broker/backup/copy-format.ts';
+import { joinSections } from '../../../broker/backup/copy-format.ts';
 import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
 import { DataDirectory, directoryFormat } from '../../../broker/storage/data-directory.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
@@ -67,6 +67,7 @@ describe.each([
     ));
 
   describe.each([
+    ['a catalog', 'catalog', `HWB${bucketFormat + step}`],
     ['a backup', `backups/${id}/metadata`, `HWB${bucketFormat + step}`],
     ['a manifest', `manifests/${id}/0`, `HWM${bucketFormat + step}`],
   ])('in a bucket with %s', (_, key, header) => {
@@ -96,7 +97,7 @@ describe.each([
 
 describe('a damaged bucket in the current format', () => {
   const empty = Buffer.alloc(0);
-  const backup = Buffer.concat(joinPages([empty]));
+  const backup = Buffer.concat(joinSections([empty]));
 
   async function openBucket() {
     const { root, dispose } = await scratch();
@@ -105,7 +106,7 @@ describe('a damaged bucket in the current format', () => {
   }
 
   it.each([
-    [`backups/${id}/metadata`, backup],
+    ['catalog', backup],
     [`manifests/${id}/0`, encodeManifest(Manifest.decode(empty))],
   ])('is accepted if a bit has flipped in the format of %s', async (key, intact) => {
     const { store } = await openBucket();
@@ -120,7 +121,7 @@ describe('a damaged bucket in the current format', () => {
     await symlink('metadata', join(root, 'backups/lost/metadata'));
     const checked = withFormatCheck(store);
     await expect(checked.put('new', [])).rejects.toThrow('backups/lost/metadata');
-    await store.put('backups/restored/metadata', [backup]);
+    await store.put('catalog', [backup]);
     await expect(checked.put('new', [])).resolves.toBeDefined();
   });
 });

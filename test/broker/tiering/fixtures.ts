@@ -14,6 +14,7 @@ import { encodeMarker } from '../../../proto/records/control-batch.ts';
 
 export const manifestWriter: ManifestWriter = {
   clusterId: clusterId('0b6f0c5e-1d2a-4f3b-8c4d-5e6f708192a3'),
+  ownerGeneration: 2,
   leaderEpoch: leaderEpoch(5),
   revision: revision(10),
 };

@@ -246,10 +246,10 @@ const topics: Difference[] = [
     reason: 'Replicas must agree, and a default must not delete committed offsets.',
   },
   {
-    kafka:
-      'Tiering can be paused or turned off, with `remote.log.copy.disable` and `remote.log.delete.on.disable`.',
-    highwater: 'A tiered topic refuses to do either.',
-    reason: 'Its older records may be only in the bucket.',
+    kafka: 'Uploads of a tiered topic can be paused, with `remote.log.copy.disable`.',
+    highwater:
+      'It is refused. Tiering can only be [turned off](../operations/tiered-storage.md#turn-tiering-off).',
+    reason: 'A topic whose uploads are paused would keep every recovery point from being made.',
   },
   {
     kafka: 'DeleteRecords refuses compacted topics.',

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { joinPages, splitPages } from '../../../broker/backup/copy-format.ts';
+import { joinSections, splitSections } from '../../../broker/backup/copy-format.ts';
 import { parseListing } from '../../../broker/tiering/object-store/s3-store.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseStorageUrl } from '../../../proto/model/storage-url.ts';
@@ -9,11 +9,11 @@ import type { FuzzTarget } from '../runner.ts';
 export const backupCopyTarget: FuzzTarget = {
   name: 'backup-copy',
   async seeds() {
-    return [Buffer.concat(joinPages([Buffer.from('first'), Buffer.from('second')]))];
+    return [Buffer.concat(joinSections([Buffer.from('first'), Buffer.from('second')]))];
   },
   check(input) {
-    const copy = splitPages(input);
-    if (copy !== undefined) assert.deepEqual(Buffer.concat(joinPages(copy)), input);
+    const copy = splitSections(input);
+    if (copy !== undefined) assert.deepEqual(Buffer.concat(joinSections(copy)), input);
   },
 };
 

@@ -57,7 +57,6 @@ export class TieringChecker implements Checker {
   /** Describes something that has yet to be uploaded or removed (L13). Halted partitions are excused. */
   findUnfinished(): string | undefined {
     const cluster = this.#cluster;
-    const halted = new Set<string>();
     const expected = new Set<string>();
     for (const { topic, state } of cluster
       .partitions()
@@ -65,14 +64,15 @@ export class TieringChecker implements Checker {
       const partitionKey = `${topic.topicId}/${state.partition}`;
       const listing = this.#listings.get(partitionKey);
       const leader = cluster.replica(state.leader ?? 0, topic.topicId, state.partition);
-      if (cluster.hasHalted(state)) halted.add(partitionKey);
-      else if (listing === undefined || listing.manifest.endOffset !== leader?.lastStableOffset)
+      if (cluster.hasHalted(state)) continue;
+      if (listing === undefined || listing.manifest.endOffset !== leader?.lastStableOffset)
         return `${partitionKey} is not fully uploaded`;
       for (const key of [`manifests/${partitionKey}`, ...(listing?.keys ?? [])]) expected.add(key);
     }
+    // Nothing expires without new recovery points, which one halted partition prevents.
+    if (cluster.partitions().some(({ state }) => cluster.hasHalted(state))) return undefined;
     for (const key of cluster.bucket.objects.keys()) {
-      const partitionKey = parseBucketKey(key)?.partitionKey;
-      if (partitionKey !== undefined && !expected.has(key) && !halted.has(partitionKey))
+      if (parseBucketKey(key) !== undefined && !expected.has(key))
         return `${key} is still in the bucket`;
     }
     return undefined;
@@ -86,12 +86,17 @@ export class TieringChecker implements Checker {
     this.#jobsTopicId ??= topicNamed(image, queueTopics.jobs)?.topicId;
     const isManifest = key.startsWith('manifests/');
     const listing = this.#listings.get(parsed.partitionKey);
-    // A former leader may still write the manifest of a deleted topic, but nothing reads it.
-    if (listing?.manifest.deletedAtMs !== undefined && !image.topics.has(parsed.topicId)) return;
+    // The backup simulator checks that a deleted topic stays for as long as a recovery point has it.
+    if (!image.topics.has(parsed.topicId) && this.#isDeleted(listing)) return;
     if (isManifest && bytes !== undefined) this.#onManifest(parsed, decodeManifest(bytes));
     else if (isManifest || listing?.keys.has(key))
       world.fail('S39', `${key} was changed while in use`);
     else if (bytes === undefined) world.reach('orphan removed');
+  }
+
+  /** Whether the metadata is newer than the manifest, so that a missing topic is not merely unknown. */
+  #isDeleted(listing: Listing | undefined): boolean {
+    return listing !== undefined && this.#cluster.image.revision > listing.manifest.revision;
   }
 
   #onManifest(key: BucketKey, manifest: Manifest | undefined): void {
@@ -100,7 +105,13 @@ export class TieringChecker implements Checker {
     if (manifest === undefined)
       return world.fail('S38', `the manifest of ${partitionKey} has a gap or an overlap`);
     const before = this.#listings.get(partitionKey);
-    for (const field of ['sequence', 'leaderEpoch', 'startOffset', 'endOffset'] as const)
+    for (const field of [
+      'sequence',
+      'leaderEpoch',
+      'retainedOffset',
+      'startOffset',
+      'endOffset',
+    ] as const)
       if (manifest[field] < (before?.manifest[field] ?? 0))
         world.fail('S38', `the ${field} of ${partitionKey} went back to ${manifest[field]}`);
     if (manifest.startOffset > 0) {
@@ -117,7 +128,7 @@ export class TieringChecker implements Checker {
         this.#restore(names.keyOf(page, 'page'), (bytes) => decodePage(bytes, page))?.objects ?? [],
     );
     if (paged.length > 0) world.reach('manifest page listed');
-    for (const object of extentsFrom([...paged, ...manifest.objects], manifest.startOffset)) {
+    for (const object of extentsFrom([...paged, ...manifest.objects], manifest.retainedOffset)) {
       const objectKey = names.keyOf(object, 'log');
       keys.add(objectKey);
       if (!before?.keys.has(objectKey)) this.#checkObject(partitionKey, objectKey, object);

@@ -1,4 +1,5 @@
 /** Runs one seed from a plain-data description that can be sent to a worker process. */
+import { simulateDisaster } from '../backup/simulate.ts';
 import type { Reduction } from '../cluster/reduction.ts';
 import { simulateCluster } from '../cluster/simulate.ts';
 import type { Variant } from '../cluster/variants/variants.ts';
@@ -6,7 +7,7 @@ import { simulateQuorum } from '../quorum/simulate.ts';
 import type { RunResult } from '../world.ts';
 
 export interface SeedRun {
-  readonly of: 'cluster' | 'quorum';
+  readonly of: 'cluster' | 'quorum' | 'backup';
   /** The name of a mutant from test/mutants. The caller must load this module with it applied. */
   readonly mutant: string | undefined;
   readonly variants: readonly Variant[];
@@ -25,6 +26,7 @@ export interface SeedResult extends RunResult {
 
 function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
   const { variants, reduction } = run;
+  if (run.of === 'backup') return simulateDisaster(seed);
   return run.of === 'quorum'
     ? simulateQuorum(seed)
     : simulateCluster(seed, { variants, reduction });

@@ -21,12 +21,20 @@ const reserveBytes = 8 * 1024 * 1024;
 const forbidden = { appliedAfterMs: undefined, respondsAfterMs: 1, failure: 'denied' } as const;
 
 /** One partition, led by broker 2, that keeps nothing locally once it is uploaded. */
-async function start(replicas = [2, 3], config: Record<string, string> = tiered) {
+async function start(
+  replicas = [2, 3],
+  config: Record<string, string> = tiered,
+  objectsPerPage = 2,
+) {
   const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
     heartbeatMs: 250,
     bounds: { reserveBytes },
-    settings: { 'retention-check-ms': '300' },
-    tiering: { tickMs: 100, objectsPerPage: 2, orphanGraceMs: 100, deletedTopicGraceMs: 500 },
+    settings: {
+      'retention-check-ms': '300',
+      'backup-interval-ms': '2000',
+      'backup-retention-ms': '500',
+    },
+    tiering: { tickMs: 100, objectsPerPage, orphanGraceMs: 100 },
   });
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
@@ -165,6 +173,23 @@ describe('reads of a tiered topic', () => {
     expect(await kafkaFetch(scenario, { t: 0 })).toMatchObject([
       { errorCode: 0, logStartOffset: 0, text: expect.not.stringContaining('aborted') as unknown },
     ]);
+  });
+
+  it('download many small objects at once, with one request each', async () => {
+    const { world, cluster, upload, read } = await start([2], tiered, 20);
+    const values = Array.from({ length: 30 }, (_, index) => String(index));
+    await upload(...values);
+    let [requests, inFlight, maxInFlight] = [0, 0, 0];
+    cluster.bucket.behavior = ({ kind, key }) => {
+      if (kind !== 'get' || !key.endsWith('.log')) return promptResponse;
+      requests++;
+      maxInFlight = Math.max(maxInFlight, ++inFlight);
+      world.time.clock.after(400, () => inFlight--);
+      return { appliedAfterMs: 1, respondsAfterMs: 400 };
+    };
+    expect(await read()).toEqual(values);
+    expect(requests).toBe(values.length);
+    expect(maxInFlight).toBeGreaterThan(20);
   });
 
   it('never serve a corrupt or missing object', async () => {
@@ -361,12 +386,62 @@ describe('the bucket', () => {
   });
 });
 
+describe('turning tiering off', () => {
+  const off = { 'remote.storage.enable': false, 'remote.log.delete.on.disable': true };
+
+  it('frees a full disk while the bucket is down, and tiering starts afresh later', async () => {
+    const { cluster, admin, topicId, run, until, replica, send, upload, read } = await start([2]);
+    await upload('only in the bucket');
+    cluster.bucket.behavior = () => forbidden;
+    await send('x'.repeat(600_000));
+    await send('kept');
+    const disk = cluster.node(2)?.disk;
+    if (disk !== undefined) disk.capacityBytes = disk.usedBytes + reserveBytes - 100_000;
+    await until(() => replica(2)?.log.hasSpaceFor(1) === false);
+    const deletion = { ...target, before: 3n };
+    await expect(run(admin.deleteRecords(deletion, { timeoutMs: 2_000 }))).rejects.toThrow(
+      'remote storage',
+    );
+
+    await run(admin.alterTopic('t', off));
+    expect((await read()).map((value) => value.slice(0, 4))).toEqual(['xxxx', 'kept']);
+    await run(admin.deleteRecords(deletion));
+    await until(() => replica(2)?.log.hasSpaceFor(1) === true);
+    await send('local');
+
+    cluster.bucket.behavior = () => promptResponse;
+    await run(admin.alterTopic('t', { 'remote.storage.enable': true }));
+    await upload('tiered again');
+    expect(await read()).toEqual(['local', 'tiered again']);
+    await until(() =>
+      [...cluster.bucket.objects.keys()].every((key) => !key.includes(`${topicId}/`)),
+    );
+    cluster.node(2)?.restart();
+    await send('after a restart');
+    expect(await read()).toEqual(['local', 'tiered again', 'after a restart']);
+  });
+
+  it('lets the winner of an unclean election lead without the bucket', async () => {
+    const { world, cluster, admin, run, until, replica, send, upload } = await start();
+    cluster.node(3)?.kill();
+    await upload('a');
+    cluster.node(2)?.kill();
+    cluster.node(3)?.start();
+    cluster.bucket.behavior = () => forbidden;
+    await world.time.advance(3_000);
+    await run(admin.electLeader(target, { unclean: true }));
+    await until(() => replica(3)?.log.remote?.uploadStatus?.problem !== undefined);
+    await run(admin.alterTopic('t', off));
+    expect(await send('b')).toMatchObject({ offset: 0n });
+  });
+});
+
 describe('tiering settings', () => {
-  it('cannot end tiering, or keep more locally than in all', async () => {
+  it('cannot end tiering by accident, or keep more locally than in all', async () => {
     const { admin, run } = await start([2]);
     for (const [name, value, message] of [
-      ['remote.storage.enable', 'false', 'must keep remote.storage.enable=true'],
-      ['cleanup.policy', 'compact', 'and cleanup.policy=delete'],
+      ['remote.storage.enable', 'false', 'also set remote.log.delete.on.disable=true'],
+      ['cleanup.policy', 'compact', 'must keep cleanup.policy=delete'],
       ['local.retention.ms', '-1', 'local.retention.ms=-1 keeps more than retention.ms=604800000'],
     ] as const)
       await expect(run(admin.alterTopic('t', { [name]: value }))).rejects.toThrow(message);

@@ -5,6 +5,7 @@ import {
   allBrokers,
   brokerSettings,
   clusterSettings,
+  lockEpochSetting,
 } from '../../../../proto/model/broker-settings.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
@@ -37,6 +38,10 @@ export function decideAlterBroker(
     const problem = current.get(name) === value ? undefined : findProblem(name, value, nodeId);
     if (problem !== undefined) return invalidEdit(name, problem);
   }
+  // Lock tokens must keep rising, even if a tool resets the settings that it does not know.
+  const lockEpoch = current.get(lockEpochSetting);
+  if (lockEpoch !== undefined && Number(config.get(lockEpochSetting) ?? 0) < Number(lockEpoch))
+    config.set(lockEpochSetting, lockEpoch);
   const details = diffSettings(current, config);
   if (details === undefined) return decided(undefined);
   const topics =

@@ -21,6 +21,7 @@ export interface Takeover {
   readonly leaderEpoch: number;
   /** The next producer ID of the lost cluster, as far as the bucket knows it. */
   readonly nextProducerId: number;
+  readonly tierEpoch?: number | undefined;
 }
 
 /**
@@ -31,6 +32,7 @@ const producerIdRange = 2 ** 40;
 /** These leave space for the restored cluster's own epochs and IDs. */
 const maxLeaderEpoch = 2 ** 30;
 const maxProducerId = 2 ** 52;
+const maxTierEpoch = 2 ** 52;
 
 /** Returns the records that must precede the topic's creation. */
 export function prepareTakeover(
@@ -45,6 +47,11 @@ export function prepareTakeover(
     return rejected(
       'INVALID_REQUEST',
       `a takeover needs a UUID as its topic ID, a leader epoch up to ${maxLeaderEpoch} and a producer ID up to ${maxProducerId}`,
+    );
+  if ((takeover.tierEpoch ?? 0) > maxTierEpoch)
+    return rejected(
+      'INVALID_REQUEST',
+      `the tier epoch of a takeover must not exceed ${maxTierEpoch}`,
     );
   if (image.topics.has(topicId))
     return rejected('TOPIC_EXISTS', `a topic with ID ${topicId} already exists`);

@@ -24,6 +24,7 @@ import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { normalizeSettings } from '../../../../proto/model/setting.ts';
 import {
   acceptedTopicSettings,
+  readTopicSetting,
   readTopicSettings,
   validateTopicSetting,
 } from '../../../../proto/model/topic-settings.ts';
@@ -111,7 +112,15 @@ export function decideCreateTopic(
       settings: formatSettings(config),
     },
   } as const;
-  const created = record('topicCreated', { topicId, name, isInternal, config, partitions });
+  const continued = takeover?.tierEpoch ? { tierEpoch: takeover.tierEpoch } : {};
+  const created = record('topicCreated', {
+    topicId,
+    name,
+    isInternal,
+    config,
+    partitions,
+    ...continued,
+  });
   return decided({ topicId }, [...preparation, created], [event]);
 }
 
@@ -340,9 +349,17 @@ export function decideAlterTopic(
   const altered = { ...topic, config, settings: readTopicSettings(config, defaults) };
   const partitions = decideSettingsChange(image, topic, altered, avoided);
   if (partitions.kind === 'rejected') return partitions;
+  // The revision keeps a recovered quorum from reusing a number.
+  const untiered =
+    topic.settings.isTiered && !altered.settings.isTiered
+      ? { tierEpoch: Math.max((topic.tierEpoch ?? 0) + 1, image.revision) }
+      : {};
   return decided(
     undefined,
-    [record('topicConfigChanged', { topicId: topic.topicId, config }), ...partitions.records],
+    [
+      record('topicConfigChanged', { topicId: topic.topicId, config, ...untiered }),
+      ...partitions.records,
+    ],
     [
       { kind: 'topic-altered', subject: request.name, reason: 'admin request', details },
       ...partitions.events,
@@ -360,14 +377,9 @@ export function decideSettingsChange(
   altered: TopicImage,
   avoided: AvoidedBrokers,
 ): Outcome<undefined> {
-  const { topicId, settings } = altered;
-  const rejection = validateLimits(altered);
+  const { topicId } = altered;
+  const rejection = validateLimits(altered) ?? validateEndOfTiering(topic, altered);
   if (rejection !== undefined) return rejection;
-  if (topic.settings.isTiered && !settings.isTiered)
-    return rejected(
-      'INVALID_CONFIG',
-      `topic "${topic.name}" must keep remote.storage.enable=true and cleanup.policy=delete, because its older records may be only in remote storage; copy it to a new topic instead`,
-    );
   const records: MetadataRecord[] = [];
   const events: EventDraft[] = [];
   for (const partition of applyMinIsrChange(topic, altered)) {
@@ -378,6 +390,24 @@ export function decideSettingsChange(
     events.push(...steps.events);
   }
   return decided(undefined, records, events);
+}
+
+/** Ending tiering gives up the records that are only in the bucket, so it must be asked for by name. */
+function validateEndOfTiering(
+  { name, settings: before }: TopicImage,
+  { config, settings }: TopicImage,
+): Rejection | undefined {
+  if (!before.isTiered || settings.isTiered) return undefined;
+  if (settings.remoteStorage)
+    return rejected(
+      'INVALID_CONFIG',
+      `topic "${name}" must keep cleanup.policy=delete while it is tiered, because its older records may be only in remote storage; turn tiering off first, or copy it to a new topic`,
+    );
+  if (readTopicSetting(config, 'remote.log.delete.on.disable')) return undefined;
+  return rejected(
+    'INVALID_CONFIG',
+    `turning off remote.storage.enable deletes the records of "${name}" that are only in remote storage; to accept that, also set remote.log.delete.on.disable=true`,
+  );
 }
 
 /**

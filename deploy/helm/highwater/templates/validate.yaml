@@ -69,8 +69,8 @@
   {{- fail (printf "storage.size (%v) must exceed %dMi, which is disk-reserve-bytes plus 320Mi" .storage.size (div $disk $MiB)) }}
 {{- end }}
 {{- $shutdownMs := dig "shutdown-ms" 15000 .settings | int64 }}
-{{- if le (mul .terminationGracePeriodSeconds 1000) $shutdownMs }}
-  {{- fail (printf "terminationGracePeriodSeconds (%v) must outlast shutdown-ms (%d)" .terminationGracePeriodSeconds $shutdownMs) }}
+{{- if le (mul .terminationGracePeriodSeconds 600) $shutdownMs }}
+  {{- fail (printf "terminationGracePeriodSeconds (%v) must outlast shutdown-ms (%d), and two thirds more for the last uploads" .terminationGracePeriodSeconds $shutdownMs) }}
 {{- end }}
 
 {{- range .extraEnv }}

@@ -93,6 +93,8 @@ export interface Takeover {
   readonly leaderEpoch: number;
   /** The next producer ID of the lost cluster, as far as the bucket knows it. */
   readonly nextProducerId: number;
+  /** Which of the topic's archives to continue, if tiering was ever turned off. */
+  readonly tierEpoch?: number | undefined;
 }
 
 export const Takeover = {
@@ -100,6 +102,7 @@ export const Takeover = {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     if (message.leaderEpoch !== 0) writeVarint64(writer.uint32(16), 'uint64', message.leaderEpoch);
     if (message.nextProducerId !== 0) writeVarint64(writer.uint32(24), 'uint64', message.nextProducerId);
+    if (message.tierEpoch !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.tierEpoch);
     return writer;
   },
   encode(message: Takeover): readonly Uint8Array[] {
@@ -109,17 +112,19 @@ export const Takeover = {
     let topicId_: TopicId = '' as TopicId;
     let leaderEpoch_: number = 0;
     let nextProducerId_: number = 0;
+    let tierEpoch_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: topicId_ = countValue(applyBrand(makeTopicId, readName(reader, 'topic_id'), 'topic_id')); break;
         case 16: leaderEpoch_ = readVarint64(reader, 'uint64', 'leader_epoch'); break;
         case 24: nextProducerId_ = readVarint64(reader, 'uint64', 'next_producer_id'); break;
+        case 32: tierEpoch_ = readVarint64(reader, 'uint64', 'tier_epoch'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, leaderEpoch: leaderEpoch_, nextProducerId: nextProducerId_ };
+    return { topicId: topicId_, leaderEpoch: leaderEpoch_, nextProducerId: nextProducerId_, tierEpoch: tierEpoch_ };
   },
   decode(bytes: Uint8Array): Takeover {
     return decodeMessage('Takeover', bytes, (reader) => Takeover.read(reader, reader.len));
@@ -652,6 +657,375 @@ export const RestoreRecordsResponse = {
   },
 };
 
+export interface DescribeBackupRequest {
+  /** If not empty, also returns what the newest point has of this topic. */
+  readonly topic: string;
+}
+
+export const DescribeBackupRequest = {
+  write(message: DescribeBackupRequest, writer: Writer): Writer {
+    if (message.topic.length > 0) writer.uint32(10).string(message.topic);
+    return writer;
+  },
+  encode(message: DescribeBackupRequest): readonly Uint8Array[] {
+    return [DescribeBackupRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeBackupRequest {
+    let topic_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topic_ = countValue(readName(reader, 'topic')); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topic: topic_ };
+  },
+  decode(bytes: Uint8Array): DescribeBackupRequest {
+    return decodeMessage('DescribeBackupRequest', bytes, (reader) => DescribeBackupRequest.read(reader, reader.len));
+  },
+};
+
+export interface DescribeBackupResponse {
+  /** The ID of the cluster that owns the bucket. */
+  readonly owner: string;
+  /** Oldest first. */
+  readonly points: readonly RecoveryPoint[];
+  readonly partitions: readonly BackedUpPartition[];
+}
+
+export const DescribeBackupResponse = {
+  write(message: DescribeBackupResponse, writer: Writer): Writer {
+    if (message.owner.length > 0) writer.uint32(10).string(message.owner);
+    for (const item of message.points) RecoveryPoint.write(item, writer.uint32(18).fork()).ldelim();
+    for (const item of message.partitions) BackedUpPartition.write(item, writer.uint32(26).fork()).ldelim();
+    return writer;
+  },
+  encode(message: DescribeBackupResponse): readonly Uint8Array[] {
+    return [DescribeBackupResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): DescribeBackupResponse {
+    let owner_: string = '';
+    const points_: RecoveryPoint[] = [];
+    const partitions_: BackedUpPartition[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: owner_ = countValue(readName(reader, 'owner')); break;
+        case 18: checkListLimit(points_.length, 'points', 100000); points_.push(RecoveryPoint.read(reader, beginNested(reader))); break;
+        case 26: checkListLimit(partitions_.length, 'partitions', 100000); partitions_.push(BackedUpPartition.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { owner: owner_, points: points_, partitions: partitions_ };
+  },
+  decode(bytes: Uint8Array): DescribeBackupResponse {
+    return decodeMessage('DescribeBackupResponse', bytes, (reader) => DescribeBackupResponse.read(reader, reader.len));
+  },
+};
+
+export interface RecoveryPoint {
+  readonly sequence: number;
+  readonly clusterId: string;
+  /** Epoch milliseconds. The point has everything that was acknowledged before it started, and nothing
+   * that was written after it was completed. */
+  readonly startedAtMs: number;
+  readonly completedAtMs: number;
+  /** Set while the point is kept regardless of its age. */
+  readonly holdReason?: string | undefined;
+}
+
+export const RecoveryPoint = {
+  write(message: RecoveryPoint, writer: Writer): Writer {
+    if (message.sequence !== 0) writeVarint64(writer.uint32(8), 'uint64', message.sequence);
+    if (message.clusterId.length > 0) writer.uint32(18).string(message.clusterId);
+    if (message.startedAtMs !== 0) writeVarint64(writer.uint32(24), 'uint64', message.startedAtMs);
+    if (message.completedAtMs !== 0) writeVarint64(writer.uint32(32), 'uint64', message.completedAtMs);
+    if (message.holdReason !== undefined) writer.uint32(42).string(message.holdReason);
+    return writer;
+  },
+  encode(message: RecoveryPoint): readonly Uint8Array[] {
+    return [RecoveryPoint.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RecoveryPoint {
+    let sequence_: number = 0;
+    let clusterId_: string = '';
+    let startedAtMs_: number = 0;
+    let completedAtMs_: number = 0;
+    let holdReason_: string | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
+        case 18: clusterId_ = countValue(readName(reader, 'cluster_id')); break;
+        case 24: startedAtMs_ = readVarint64(reader, 'uint64', 'started_at_ms'); break;
+        case 32: completedAtMs_ = readVarint64(reader, 'uint64', 'completed_at_ms'); break;
+        case 42: holdReason_ = countValue(readName(reader, 'hold_reason')); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { sequence: sequence_, clusterId: clusterId_, startedAtMs: startedAtMs_, completedAtMs: completedAtMs_, holdReason: holdReason_ };
+  },
+  decode(bytes: Uint8Array): RecoveryPoint {
+    return decodeMessage('RecoveryPoint', bytes, (reader) => RecoveryPoint.read(reader, reader.len));
+  },
+};
+
+export interface BackedUpPartition {
+  readonly partition: PartitionNumber;
+  readonly endOffset: Offset;
+  readonly isTiered: boolean;
+}
+
+export const BackedUpPartition = {
+  write(message: BackedUpPartition, writer: Writer): Writer {
+    if (message.partition !== 0) writer.uint32(8).uint32(message.partition);
+    if (message.endOffset !== 0) writeVarint64(writer.uint32(16), 'uint64', message.endOffset);
+    if (message.isTiered) writer.uint32(24).bool(message.isTiered);
+    return writer;
+  },
+  encode(message: BackedUpPartition): readonly Uint8Array[] {
+    return [BackedUpPartition.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BackedUpPartition {
+    let partition_: PartitionNumber = 0 as PartitionNumber;
+    let endOffset_: Offset = 0 as Offset;
+    let isTiered_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
+        case 16: endOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'end_offset'), 'end_offset'); break;
+        case 24: isTiered_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { partition: partition_, endOffset: endOffset_, isTiered: isTiered_ };
+  },
+  decode(bytes: Uint8Array): BackedUpPartition {
+    return decodeMessage('BackedUpPartition', bytes, (reader) => BackedUpPartition.read(reader, reader.len));
+  },
+};
+
+export interface CreateRecoveryPointRequest {
+  /** How long ago the first of the repeated calls was made. */
+  readonly waitedMs: number;
+}
+
+export const CreateRecoveryPointRequest = {
+  write(message: CreateRecoveryPointRequest, writer: Writer): Writer {
+    if (message.waitedMs !== 0) writeVarint64(writer.uint32(8), 'uint64', message.waitedMs);
+    return writer;
+  },
+  encode(message: CreateRecoveryPointRequest): readonly Uint8Array[] {
+    return [CreateRecoveryPointRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): CreateRecoveryPointRequest {
+    let waitedMs_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: waitedMs_ = readVarint64(reader, 'uint64', 'waited_ms'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { waitedMs: waitedMs_ };
+  },
+  decode(bytes: Uint8Array): CreateRecoveryPointRequest {
+    return decodeMessage('CreateRecoveryPointRequest', bytes, (reader) => CreateRecoveryPointRequest.read(reader, reader.len));
+  },
+};
+
+export interface CreateRecoveryPointResponse {
+  readonly point?: RecoveryPoint | undefined;
+  /** Without a point: what delays it, if that is known. */
+  readonly blocker?: BackupBlocker | undefined;
+}
+
+export const CreateRecoveryPointResponse = {
+  write(message: CreateRecoveryPointResponse, writer: Writer): Writer {
+    if (message.point !== undefined) RecoveryPoint.write(message.point, writer.uint32(10).fork()).ldelim();
+    if (message.blocker !== undefined) BackupBlocker.write(message.blocker, writer.uint32(18).fork()).ldelim();
+    return writer;
+  },
+  encode(message: CreateRecoveryPointResponse): readonly Uint8Array[] {
+    return [CreateRecoveryPointResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): CreateRecoveryPointResponse {
+    let point_: RecoveryPoint | undefined = undefined;
+    let blocker_: BackupBlocker | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: point_ = RecoveryPoint.read(reader, beginNested(reader)); break;
+        case 18: blocker_ = BackupBlocker.read(reader, beginNested(reader)); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { point: point_, blocker: blocker_ };
+  },
+  decode(bytes: Uint8Array): CreateRecoveryPointResponse {
+    return decodeMessage('CreateRecoveryPointResponse', bytes, (reader) => CreateRecoveryPointResponse.read(reader, reader.len));
+  },
+};
+
+export interface BackupBlocker {
+  readonly reason: string;
+  /** Empty unless the reason concerns one partition. */
+  readonly topic: string;
+  readonly partition: number;
+}
+
+export const BackupBlocker = {
+  write(message: BackupBlocker, writer: Writer): Writer {
+    if (message.reason.length > 0) writer.uint32(10).string(message.reason);
+    if (message.topic.length > 0) writer.uint32(18).string(message.topic);
+    if (message.partition !== 0) writer.uint32(24).uint32(message.partition);
+    return writer;
+  },
+  encode(message: BackupBlocker): readonly Uint8Array[] {
+    return [BackupBlocker.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BackupBlocker {
+    let reason_: string = '';
+    let topic_: string = '';
+    let partition_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: reason_ = countValue(readName(reader, 'reason')); break;
+        case 18: topic_ = countValue(readName(reader, 'topic')); break;
+        case 24: partition_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { reason: reason_, topic: topic_, partition: partition_ };
+  },
+  decode(bytes: Uint8Array): BackupBlocker {
+    return decodeMessage('BackupBlocker', bytes, (reader) => BackupBlocker.read(reader, reader.len));
+  },
+};
+
+export interface HoldRecoveryPointRequest {
+  readonly sequence: number;
+  readonly release: boolean;
+}
+
+export const HoldRecoveryPointRequest = {
+  write(message: HoldRecoveryPointRequest, writer: Writer): Writer {
+    if (message.sequence !== 0) writeVarint64(writer.uint32(8), 'uint64', message.sequence);
+    if (message.release) writer.uint32(16).bool(message.release);
+    return writer;
+  },
+  encode(message: HoldRecoveryPointRequest): readonly Uint8Array[] {
+    return [HoldRecoveryPointRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): HoldRecoveryPointRequest {
+    let sequence_: number = 0;
+    let release_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
+        case 16: release_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { sequence: sequence_, release: release_ };
+  },
+  decode(bytes: Uint8Array): HoldRecoveryPointRequest {
+    return decodeMessage('HoldRecoveryPointRequest', bytes, (reader) => HoldRecoveryPointRequest.read(reader, reader.len));
+  },
+};
+
+export interface HoldRecoveryPointResponse {
+}
+
+export const HoldRecoveryPointResponse = {
+  write(message: HoldRecoveryPointResponse, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: HoldRecoveryPointResponse): readonly Uint8Array[] {
+    return [HoldRecoveryPointResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): HoldRecoveryPointResponse {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): HoldRecoveryPointResponse {
+    return decodeMessage('HoldRecoveryPointResponse', bytes, (reader) => HoldRecoveryPointResponse.read(reader, reader.len));
+  },
+};
+
+/** The backup as one broker sees it. */
+export interface BackupStatus {
+  /** Whether this is the broker that makes the recovery points. */
+  readonly isCoordinator: boolean;
+  /** The time since the cluster's newest point began. Absent if it has none. */
+  readonly ageMs?: number | undefined;
+  /** The next point is long overdue, or cannot be made without an operator. */
+  readonly isFailing: boolean;
+  readonly blocker?: BackupBlocker | undefined;
+  /** The oldest 20 of the held points. */
+  readonly held: readonly RecoveryPoint[];
+  /** A held point is older than the retention, so deleted records stay in the bucket. */
+  readonly delaysErasure: boolean;
+}
+
+export const BackupStatus = {
+  write(message: BackupStatus, writer: Writer): Writer {
+    if (message.isCoordinator) writer.uint32(8).bool(message.isCoordinator);
+    if (message.ageMs !== undefined) writeVarint64(writer.uint32(16), 'uint64', message.ageMs);
+    if (message.isFailing) writer.uint32(24).bool(message.isFailing);
+    if (message.blocker !== undefined) BackupBlocker.write(message.blocker, writer.uint32(34).fork()).ldelim();
+    for (const item of message.held) RecoveryPoint.write(item, writer.uint32(42).fork()).ldelim();
+    if (message.delaysErasure) writer.uint32(48).bool(message.delaysErasure);
+    return writer;
+  },
+  encode(message: BackupStatus): readonly Uint8Array[] {
+    return [BackupStatus.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BackupStatus {
+    let isCoordinator_: boolean = false;
+    let ageMs_: number | undefined = undefined;
+    let isFailing_: boolean = false;
+    let blocker_: BackupBlocker | undefined = undefined;
+    const held_: RecoveryPoint[] = [];
+    let delaysErasure_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: isCoordinator_ = reader.bool(); break;
+        case 16: ageMs_ = readVarint64(reader, 'uint64', 'age_ms'); break;
+        case 24: isFailing_ = reader.bool(); break;
+        case 34: blocker_ = BackupBlocker.read(reader, beginNested(reader)); break;
+        case 42: checkListLimit(held_.length, 'held'); held_.push(RecoveryPoint.read(reader, beginNested(reader))); break;
+        case 48: delaysErasure_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { isCoordinator: isCoordinator_, ageMs: ageMs_, isFailing: isFailing_, blocker: blocker_, held: held_, delaysErasure: delaysErasure_ };
+  },
+  decode(bytes: Uint8Array): BackupStatus {
+    return decodeMessage('BackupStatus', bytes, (reader) => BackupStatus.read(reader, reader.len));
+  },
+};
+
 export interface DescribeTopicRequest {
   readonly name: string;
 }
@@ -999,6 +1373,8 @@ export interface DescribeClusterResponse {
   readonly colocatedPartitions: number;
   /** Some of the queues for which the responding broker delays retention or compaction. */
   readonly holdingQueues: readonly HoldingQueue[];
+  /** Absent if the responding broker has no bucket. */
+  readonly backup?: BackupStatus | undefined;
 }
 
 export const DescribeClusterResponse = {
@@ -1019,6 +1395,7 @@ export const DescribeClusterResponse = {
     if (message.failingUploads !== undefined) writer.uint32(184).uint32(message.failingUploads);
     if (message.colocatedPartitions !== 0) writer.uint32(232).uint32(message.colocatedPartitions);
     for (const item of message.holdingQueues) HoldingQueue.write(item, writer.uint32(322).fork()).ldelim();
+    if (message.backup !== undefined) BackupStatus.write(message.backup, writer.uint32(330).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeClusterResponse): readonly Uint8Array[] {
@@ -1041,6 +1418,7 @@ export const DescribeClusterResponse = {
     let failingUploads_: number | undefined = undefined;
     let colocatedPartitions_: number = 0;
     const holdingQueues_: HoldingQueue[] = [];
+    let backup_: BackupStatus | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1060,11 +1438,12 @@ export const DescribeClusterResponse = {
         case 184: failingUploads_ = reader.uint32(); break;
         case 232: colocatedPartitions_ = reader.uint32(); break;
         case 322: checkListLimit(holdingQueues_.length, 'holding_queues'); holdingQueues_.push(HoldingQueue.read(reader, beginNested(reader))); break;
+        case 330: backup_ = BackupStatus.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_, holdingQueues: holdingQueues_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_, holdingQueues: holdingQueues_, backup: backup_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return decodeMessage('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
@@ -3025,6 +3404,13 @@ export const adminService = {
   /** Appends a backup's batches at their original offsets, to a topic that `highwater topic restore`
    * is restoring. Send it to the partition's leader. Safe to retry. */
   restoreRecords: { kind: 'unary', path: '/highwater.v1.AdminService/RestoreRecords', request: RestoreRecordsRequest, response: RestoreRecordsResponse } satisfies UnaryMethod<RestoreRecordsRequest, RestoreRecordsResponse>,
+  /** Lists the recovery points in the cluster's bucket. Fails with INVALID_CONFIG without a bucket. */
+  describeBackup: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeBackup', request: DescribeBackupRequest, response: DescribeBackupResponse } satisfies UnaryMethod<DescribeBackupRequest, DescribeBackupResponse>,
+  /** Asks for a recovery point that has everything acknowledged so far, and waits a few seconds for
+   * it. Repeat the call until the response has a point. */
+  createRecoveryPoint: { kind: 'unary', path: '/highwater.v1.AdminService/CreateRecoveryPoint', request: CreateRecoveryPointRequest, response: CreateRecoveryPointResponse } satisfies UnaryMethod<CreateRecoveryPointRequest, CreateRecoveryPointResponse>,
+  /** Keeps a recovery point regardless of its age, or releases it. Safe to retry. */
+  holdRecoveryPoint: { kind: 'unary', path: '/highwater.v1.AdminService/HoldRecoveryPoint', request: HoldRecoveryPointRequest, response: HoldRecoveryPointResponse } satisfies UnaryMethod<HoldRecoveryPointRequest, HoldRecoveryPointResponse>,
   describeTopic: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeTopic', request: DescribeTopicRequest, response: DescribeTopicResponse } satisfies UnaryMethod<DescribeTopicRequest, DescribeTopicResponse>,
   /** Fails with CONTROLLER_NOT_AVAILABLE if the broker has not registered since it started. */
   describeCluster: { kind: 'unary', path: '/highwater.v1.AdminService/DescribeCluster', request: DescribeClusterRequest, response: DescribeClusterResponse } satisfies UnaryMethod<DescribeClusterRequest, DescribeClusterResponse>,

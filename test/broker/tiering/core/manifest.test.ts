@@ -4,9 +4,10 @@ import {
   appendPage,
   claimManifest,
   extentBytes,
-  manifestBytes,
-  markDeleted,
-  raiseStart,
+  moveStart,
+  releaseObjects,
+  skipTo,
+  transferManifest,
 } from '../../../../broker/tiering/core/manifest.ts';
 import { clusterId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
@@ -20,37 +21,68 @@ describe('claimManifest', () => {
     expect(claimManifest(manifest, manifestWriter)?.sequence).toBe(manifest.sequence + 1);
   });
 
-  it('fences a lower epoch, and the same epoch of another cluster or a deleted topic', () => {
+  it('fences a lower epoch', () => {
     expect(
       claimManifest(manifest, { ...manifestWriter, leaderEpoch: leaderEpoch(4) }),
     ).toBeUndefined();
-    expect(claimManifest(manifest, { ...manifestWriter, clusterId: otherCluster })).toBeUndefined();
-    expect(claimManifest(markDeleted(manifest, 1), manifestWriter)).toBeUndefined();
   });
 
-  it('lets a higher epoch of any cluster take over and cancel a deletion', () => {
-    const writer = { ...manifestWriter, clusterId: otherCluster, leaderEpoch: leaderEpoch(6) };
-    expect(claimManifest(markDeleted(manifest, 1), writer)).toMatchObject({
-      ...writer,
-      deletedAtMs: undefined,
+  it('fences a former owner, however high its epoch', () => {
+    const former = { ...manifestWriter, ownerGeneration: 1, leaderEpoch: leaderEpoch(9_000_000) };
+    expect(claimManifest(manifest, former)).toBeUndefined();
+  });
+
+  it('admits any epoch of the new owner after a takeover, and then only higher ones', () => {
+    const owner = { clusterId: otherCluster, ownerGeneration: 3 };
+    const writerOf = (epoch: number) => ({
+      ...manifestWriter,
+      ...owner,
+      leaderEpoch: leaderEpoch(epoch),
     });
+    const transferred = transferManifest(manifest, owner) ?? manifest;
+    expect(claimManifest(transferred, manifestWriter)).toBeUndefined();
+    const claimed = claimManifest(transferred, writerOf(2)) ?? manifest;
+    expect(claimed).toMatchObject(writerOf(2));
+    expect(claimManifest(claimed, writerOf(1))).toBeUndefined();
+    expect(transferManifest(claimed, owner)).toBeUndefined();
   });
 });
 
-describe('raiseStart', () => {
+describe('deleting records', () => {
   const manifest = sampleManifest(1, 2, 3);
   const paged = appendPage(manifest, buildPage(manifest).extent);
+  const emptied = moveStart(paged, offset(6), []);
 
-  it('counts only the remaining objects of a page', () => {
-    const raised = raiseStart(paged, offset(3), manifest.objects.slice(0, 2));
-    expect(manifestBytes(raised)).toBe(extentBytes(manifest.objects.slice(1)));
+  it('counts only the remaining objects, but still lists all', () => {
+    expect(moveStart(paged, offset(3), manifest.objects.slice(1, 2))).toMatchObject({
+      bytes: extentBytes(manifest.objects.slice(1)),
+      pages: paged.pages,
+    });
+    expect(emptied.bytes).toBe(0);
   });
 
-  it('keeps the last epoch when every record is deleted', () => {
-    expect(raiseStart(paged, offset(6), [])).toMatchObject({
+  it('can be undone until the objects are released', () => {
+    const reopened = moveStart(emptied, offset(0), manifest.objects.slice(0, 2));
+    expect(reopened).toEqual({ ...paged, sequence: reopened.sequence });
+    expect(() => moveStart(releaseObjects(emptied, offset(2)), offset(0), [])).toThrow(
+      'within the manifest',
+    );
+  });
+
+  it('keeps the last epoch when every object is released', () => {
+    expect(releaseObjects(emptied, offset(6))).toMatchObject({
       pages: [],
       objects: [],
       epochs: [{ epoch: 3 }],
+    });
+  });
+
+  it('lets the manifest continue beyond its end', () => {
+    expect(skipTo(emptied, offset(9))).toMatchObject({
+      sequence: emptied.sequence + 1,
+      retainedOffset: 9,
+      endOffset: 9,
+      pages: [],
     });
   });
 });

@@ -1,15 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { manifestBytes } from '../../../../broker/tiering/core/manifest.ts';
 import {
   deletableEnd,
   expiredEnd,
-  isTopicDeleted,
   nextUploadStep,
 } from '../../../../broker/tiering/core/tiering-policy.ts';
-import { emptyImage } from '../../../../proto/metadata/image.ts';
-import { recoveryRevisionJump } from '../../../../proto/metadata/quorum-recovery.ts';
-import { topicId } from '../../../../proto/model/ids.ts';
-import { leaderEpoch, offset, revision } from '../../../../proto/model/offset.ts';
+import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { sampleManifest } from '../fixtures.ts';
 
 const manifest = sampleManifest(1, 1, 3);
@@ -19,6 +14,7 @@ describe('nextUploadStep', () => {
     localStart: offset(0),
     stableEnd: offset(9),
     deleteBefore: 0,
+    keepFrom: 0,
     isUploadDue: false,
     objectsPerPage: 3,
   };
@@ -37,6 +33,14 @@ describe('nextUploadStep', () => {
   ])('given %j decides on %j', (input, step) => {
     expect(nextUploadStep(manifest, { ...idle, ...input })).toEqual(step);
   });
+
+  it('releases only records that are deleted and in no recovery point', () => {
+    const deleted = { ...manifest, startOffset: offset(4) };
+    const steps = [0, 2, 9].map((keepFrom) =>
+      nextUploadStep(deleted, { ...idle, localStart: offset(4), keepFrom }),
+    );
+    expect(steps).toEqual([undefined, { kind: 'release', to: 2 }, { kind: 'release', to: 4 }]);
+  });
 });
 
 describe('deletableEnd', () => {
@@ -54,7 +58,7 @@ describe('deletableEnd', () => {
 });
 
 describe('expiredEnd', () => {
-  const totalBytes = manifestBytes(manifest);
+  const totalBytes = manifest.bytes;
 
   it.each([
     [undefined, undefined, 0],
@@ -70,21 +74,4 @@ describe('expiredEnd', () => {
       ).toBe(end);
     },
   );
-});
-
-describe('isTopicDeleted', () => {
-  it.each([
-    ['a newer image', {}, true],
-    ['an older image', { revision: revision(9) }, false],
-    ["another cluster's image", { clusterId: undefined }, false],
-    ['an image after a quorum recovery', { revision: revision(recoveryRevisionJump) }, false],
-  ])('judges a topic that is absent from %s', (_, changes, isDeleted) => {
-    const image = {
-      ...emptyImage,
-      clusterId: manifest.clusterId,
-      revision: revision(11),
-      ...changes,
-    };
-    expect(isTopicDeleted(topicId(manifest.clusterId), manifest, image)).toBe(isDeleted);
-  });
 });

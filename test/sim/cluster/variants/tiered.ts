@@ -56,14 +56,18 @@ export function withTiering(swarm: ClusterSwarm, random: SeededRandom): ClusterS
     topics: swarm.topics.map(tiered),
     churn: churn && { ...churn, topic: tiered(churn.topic) },
     ...(deletes ? { deletesRecords: true, churn: undefined } : {}),
-    settings: { 'retention-check-ms': '1000', ...swarm.settings },
+    settings: {
+      'retention-check-ms': '1000',
+      'backup-interval-ms': '1000',
+      // Longer than the faults last, so that no paused leader outlives a deleted topic.
+      'backup-retention-ms': '8000',
+      ...swarm.settings,
+    },
     tiering: {
       tickMs: 100,
       objectsPerPage: choose(random, [2, 8]),
       blockCacheBytes: choose(random, [128 * 1024, 4 * 1024 * 1024]),
       orphanGraceMs: choose(random, [50, 200]),
-      // Longer than the faults last, so that no paused leader outlives it.
-      deletedTopicGraceMs: 8_000,
     },
   };
 }
@@ -99,12 +103,32 @@ export class SimTiering {
     const deadlineMs = time.now() + settleMs + Math.max(...walls) - Math.min(...walls);
     for (;;) {
       await time.advance(100);
+      await time.complete(this.#releaseHeldPoints(), settleMs);
       const unfinished = this.#checker.findUnfinished();
       if (unfinished === undefined) break;
       if (time.now() > deadlineMs) throw new Violation('L13', unfinished);
     }
     // The audit does not retry, so let followers reload their manifests and forget failed reads.
     await time.advance(1_300);
+  }
+
+  /** Points are held after unclean elections, and keep deleted topics in the bucket. */
+  async #releaseHeldPoints(): Promise<void> {
+    const cluster = this.#cluster;
+    const held = cluster.nodes.flatMap(({ running }) => running?.broker?.backupStatus?.held ?? []);
+    for (const sequence of new Set(held.map((point) => point.sequence)))
+      await (await this.#connect()).admin.backups.release(sequence);
+  }
+
+  #connect(): Promise<Client> {
+    const cluster = this.#cluster;
+    this.#client ??= openClient(cluster.clientRuntime('tiering-admin'), {
+      brokers: cluster.addresses,
+    }).catch((error: unknown) => {
+      this.#client = undefined;
+      throw error;
+    });
+    return this.#client;
   }
 
   #misbehave({ kind, key }: BucketRequest): BucketBehavior {
@@ -154,10 +178,7 @@ export class SimTiering {
       state.isr.filter((node) => node !== state.leader),
     );
     const upload = cluster.world.sleep(slowMs);
-    this.#client ??= openClient(cluster.clientRuntime('tiering-admin'), {
-      brokers: cluster.addresses,
-    });
-    const { admin } = await this.#client;
+    const { admin } = await this.#connect();
     await admin.electLeader(
       { topic: topic.name, partition: state.partition },
       { leader, timeoutMs: slowMs },

@@ -725,6 +725,8 @@ export interface TopicCreated {
   readonly config: ReadonlyMap<string, string>;
   /** The initial partitions, numbered from 0. */
   readonly partitions: readonly PartitionState[];
+  /** See TopicConfigChanged. */
+  readonly tierEpoch?: number | undefined;
 }
 
 export const TopicCreated = {
@@ -734,6 +736,7 @@ export const TopicCreated = {
     if (message.isInternal) writer.uint32(24).bool(message.isInternal);
     for (const [key, value] of message.config) { writer.uint32(34).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
     for (const item of message.partitions) PartitionState.write(item, writer.uint32(42).fork()).ldelim();
+    if (message.tierEpoch !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.tierEpoch);
     return writer;
   },
   encode(message: TopicCreated): readonly Uint8Array[] {
@@ -745,6 +748,7 @@ export const TopicCreated = {
     let isInternal_: boolean = false;
     const config_: Map<string, string> = new Map();
     const partitions_: PartitionState[] = [];
+    let tierEpoch_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -762,11 +766,12 @@ export const TopicCreated = {
           checkEnd(reader, stop); config_.set(key, value ?? ''); break;
         }
         case 42: checkListLimit(partitions_.length, 'partitions', 100000); partitions_.push(PartitionState.read(reader, beginNested(reader))); break;
+        case 48: tierEpoch_ = readVarint64(reader, 'uint64', 'tier_epoch'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, name: name_, isInternal: isInternal_, config: config_, partitions: partitions_ };
+    return { topicId: topicId_, name: name_, isInternal: isInternal_, config: config_, partitions: partitions_, tierEpoch: tierEpoch_ };
   },
   decode(bytes: Uint8Array): TopicCreated {
     return decodeMessage('TopicCreated', bytes, (reader) => TopicCreated.read(reader, reader.len));
@@ -806,12 +811,15 @@ export const TopicDeleted = {
 export interface TopicConfigChanged {
   readonly topicId: TopicId;
   readonly config: ReadonlyMap<string, string>;
+  /** Raised when tiering is turned off, so that turning it on again starts afresh in the bucket. */
+  readonly tierEpoch?: number | undefined;
 }
 
 export const TopicConfigChanged = {
   write(message: TopicConfigChanged, writer: Writer): Writer {
     if (message.topicId.length > 0) writer.uint32(10).string(message.topicId);
     for (const [key, value] of message.config) { writer.uint32(18).fork(); writer.uint32(10).string(key); writer.uint32(18).string(value); writer.ldelim(); }
+    if (message.tierEpoch !== undefined) writeVarint64(writer.uint32(24), 'uint64', message.tierEpoch);
     return writer;
   },
   encode(message: TopicConfigChanged): readonly Uint8Array[] {
@@ -820,6 +828,7 @@ export const TopicConfigChanged = {
   read(reader: Reader, end: number): TopicConfigChanged {
     let topicId_: TopicId = '' as TopicId;
     const config_: Map<string, string> = new Map();
+    let tierEpoch_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -834,11 +843,12 @@ export const TopicConfigChanged = {
           }
           checkEnd(reader, stop); config_.set(key, value ?? ''); break;
         }
+        case 24: tierEpoch_ = readVarint64(reader, 'uint64', 'tier_epoch'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, config: config_ };
+    return { topicId: topicId_, config: config_, tierEpoch: tierEpoch_ };
   },
   decode(bytes: Uint8Array): TopicConfigChanged {
     return decodeMessage('TopicConfigChanged', bytes, (reader) => TopicConfigChanged.read(reader, reader.len));

@@ -42,6 +42,8 @@ export interface ReadTelemetryResponse {
   readonly diskFreeBytes?: number | undefined;
   /** A description of each coordinator that the node cannot load. */
   readonly coordinatorProblems: readonly string[];
+  /** Absent on a node without a bucket. */
+  readonly backup?: BackupTelemetry | undefined;
 }
 
 export const ReadTelemetryResponse = {
@@ -54,6 +56,7 @@ export const ReadTelemetryResponse = {
     for (const item of message.topics) TopicTelemetry.write(item, writer.uint32(50).fork()).ldelim();
     if (message.diskFreeBytes !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.diskFreeBytes);
     for (const item of message.coordinatorProblems) writer.uint32(66).string(item);
+    if (message.backup !== undefined) BackupTelemetry.write(message.backup, writer.uint32(74).fork()).ldelim();
     return writer;
   },
   encode(message: ReadTelemetryResponse): readonly Uint8Array[] {
@@ -68,6 +71,7 @@ export const ReadTelemetryResponse = {
     const topics_: TopicTelemetry[] = [];
     let diskFreeBytes_: number | undefined = undefined;
     const coordinatorProblems_: string[] = [];
+    let backup_: BackupTelemetry | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -79,14 +83,53 @@ export const ReadTelemetryResponse = {
         case 50: checkListLimit(topics_.length, 'topics', 100000); topics_.push(TopicTelemetry.read(reader, beginNested(reader))); break;
         case 56: diskFreeBytes_ = readVarint64(reader, 'uint64', 'disk_free_bytes'); break;
         case 66: checkListLimit(coordinatorProblems_.length, 'coordinator_problems'); coordinatorProblems_.push(countValue(reader.string())); break;
+        case 74: backup_ = BackupTelemetry.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_ };
+    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_ };
   },
   decode(bytes: Uint8Array): ReadTelemetryResponse {
     return decodeMessage('ReadTelemetryResponse', bytes, (reader) => ReadTelemetryResponse.read(reader, reader.len));
+  },
+};
+
+export interface BackupTelemetry {
+  /** The age of the newest recovery point, if there is one. */
+  readonly ageMs?: number | undefined;
+  readonly isFailing: boolean;
+  readonly isCoordinator: boolean;
+}
+
+export const BackupTelemetry = {
+  write(message: BackupTelemetry, writer: Writer): Writer {
+    if (message.ageMs !== undefined) writeVarint64(writer.uint32(8), 'uint64', message.ageMs);
+    if (message.isFailing) writer.uint32(16).bool(message.isFailing);
+    if (message.isCoordinator) writer.uint32(24).bool(message.isCoordinator);
+    return writer;
+  },
+  encode(message: BackupTelemetry): readonly Uint8Array[] {
+    return [BackupTelemetry.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): BackupTelemetry {
+    let ageMs_: number | undefined = undefined;
+    let isFailing_: boolean = false;
+    let isCoordinator_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: ageMs_ = readVarint64(reader, 'uint64', 'age_ms'); break;
+        case 16: isFailing_ = reader.bool(); break;
+        case 24: isCoordinator_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { ageMs: ageMs_, isFailing: isFailing_, isCoordinator: isCoordinator_ };
+  },
+  decode(bytes: Uint8Array): BackupTelemetry {
+    return decodeMessage('BackupTelemetry', bytes, (reader) => BackupTelemetry.read(reader, reader.len));
   },
 };
 

@@ -500,6 +500,9 @@ export interface ReplaceShareRequest {
   readonly session: string;
   /** Where to start again. If absent, the share partition is deleted. */
   readonly position?: SharePositionValue | undefined;
+  /** In a restore: the earlier blocks are kept, and `blocks` take the place of the others. */
+  readonly fromBlock?: number | undefined;
+  readonly blocks: readonly EncodedShareBlock[];
 }
 
 export const ReplaceShareRequest = {
@@ -507,6 +510,8 @@ export const ReplaceShareRequest = {
     if (message.share.length > 0) writer.uint32(10).string(message.share);
     if (message.session.length > 0) writer.uint32(18).string(message.session);
     if (message.position !== undefined) SharePositionValue.write(message.position, writer.uint32(26).fork()).ldelim();
+    if (message.fromBlock !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.fromBlock);
+    for (const item of message.blocks) EncodedShareBlock.write(item, writer.uint32(42).fork()).ldelim();
     return writer;
   },
   encode(message: ReplaceShareRequest): readonly Uint8Array[] {
@@ -516,17 +521,21 @@ export const ReplaceShareRequest = {
     let share_: string = '';
     let session_: string = '';
     let position_: SharePositionValue | undefined = undefined;
+    let fromBlock_: number | undefined = undefined;
+    const blocks_: EncodedShareBlock[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 10: share_ = countValue(reader.string()); break;
         case 18: session_ = countValue(reader.string()); break;
         case 26: position_ = SharePositionValue.read(reader, beginNested(reader)); break;
+        case 32: fromBlock_ = readVarint64(reader, 'uint64', 'from_block'); break;
+        case 42: checkListLimit(blocks_.length, 'blocks', 1000); blocks_.push(EncodedShareBlock.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { share: share_, session: session_, position: position_ };
+    return { share: share_, session: session_, position: position_, fromBlock: fromBlock_, blocks: blocks_ };
   },
   decode(bytes: Uint8Array): ReplaceShareRequest {
     return decodeMessage('ReplaceShareRequest', bytes, (reader) => ReplaceShareRequest.read(reader, reader.len));
@@ -911,5 +920,46 @@ export const ResetShareRequest = {
   },
   decode(bytes: Uint8Array): ResetShareRequest {
     return decodeMessage('ResetShareRequest', bytes, (reader) => ResetShareRequest.read(reader, reader.len));
+  },
+};
+
+export interface RestoreShareRequest {
+  readonly share: string;
+  readonly position?: SharePositionValue | undefined;
+  readonly fromBlock: number;
+  readonly blocks: readonly EncodedShareBlock[];
+}
+
+export const RestoreShareRequest = {
+  write(message: RestoreShareRequest, writer: Writer): Writer {
+    if (message.share.length > 0) writer.uint32(10).string(message.share);
+    if (message.position !== undefined) SharePositionValue.write(message.position, writer.uint32(18).fork()).ldelim();
+    if (message.fromBlock !== 0) writeVarint64(writer.uint32(24), 'uint64', message.fromBlock);
+    for (const item of message.blocks) EncodedShareBlock.write(item, writer.uint32(34).fork()).ldelim();
+    return writer;
+  },
+  encode(message: RestoreShareRequest): readonly Uint8Array[] {
+    return [RestoreShareRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): RestoreShareRequest {
+    let share_: string = '';
+    let position_: SharePositionValue | undefined = undefined;
+    let fromBlock_: number = 0;
+    const blocks_: EncodedShareBlock[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: share_ = countValue(reader.string()); break;
+        case 18: position_ = SharePositionValue.read(reader, beginNested(reader)); break;
+        case 24: fromBlock_ = readVarint64(reader, 'uint64', 'from_block'); break;
+        case 34: checkListLimit(blocks_.length, 'blocks', 1000); blocks_.push(EncodedShareBlock.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { share: share_, position: position_, fromBlock: fromBlock_, blocks: blocks_ };
+  },
+  decode(bytes: Uint8Array): RestoreShareRequest {
+    return decodeMessage('RestoreShareRequest', bytes, (reader) => RestoreShareRequest.read(reader, reader.len));
   },
 };

@@ -11,9 +11,10 @@ export interface Manifest {
   readonly clusterId: ClusterId;
   /** Leaders of lower epochs may no longer write. */
   readonly leaderEpoch: LeaderEpoch;
-  /** A metadata revision of that cluster at which the topic existed. */
+  /** A metadata revision of that cluster at which the topic existed. 0 from a takeover until the first
+   * leader of the new owner has claimed the manifest. */
   readonly revision: Revision;
-  /** The partition's earliest offset. It may lie inside the first object. */
+  /** The partition's earliest offset. It may lie inside an object. */
   readonly startOffset: Offset;
   /** The exclusive end of the uploaded records. */
   readonly endOffset: Offset;
@@ -23,10 +24,14 @@ export interface Manifest {
   readonly pages: readonly Extent[];
   /** The newer objects, oldest first. */
   readonly objects: readonly Extent[];
-  /** When the topic was found to be deleted. Its objects are removed after a grace period. */
-  readonly deletedAtMs?: number | undefined;
   /** Above every producer ID that the cluster had issued at the last upload. */
   readonly nextProducerId: number;
+  /** The owners of lower generations may no longer write, whatever their epochs. */
+  readonly ownerGeneration: number;
+  /** The objects are listed from here on. Only recovery points need those below the start. */
+  readonly retainedOffset: Offset;
+  /** The size of the record batches in the objects from the start offset on. */
+  readonly bytes: number;
 }
 
 export const Manifest = {
@@ -40,8 +45,10 @@ export const Manifest = {
     for (const item of message.epochs) UploadedEpoch.write(item, writer.uint32(58).fork()).ldelim();
     for (const item of message.pages) Extent.write(item, writer.uint32(66).fork()).ldelim();
     for (const item of message.objects) Extent.write(item, writer.uint32(74).fork()).ldelim();
-    if (message.deletedAtMs !== undefined) writeVarint64(writer.uint32(80), 'uint64', message.deletedAtMs);
     if (message.nextProducerId !== 0) writeVarint64(writer.uint32(88), 'uint64', message.nextProducerId);
+    if (message.ownerGeneration !== 0) writeVarint64(writer.uint32(96), 'uint64', message.ownerGeneration);
+    if (message.retainedOffset !== 0) writeVarint64(writer.uint32(104), 'uint64', message.retainedOffset);
+    if (message.bytes !== 0) writeVarint64(writer.uint32(112), 'uint64', message.bytes);
     return writer;
   },
   encode(message: Manifest): readonly Uint8Array[] {
@@ -57,8 +64,10 @@ export const Manifest = {
     const epochs_: UploadedEpoch[] = [];
     const pages_: Extent[] = [];
     const objects_: Extent[] = [];
-    let deletedAtMs_: number | undefined = undefined;
     let nextProducerId_: number = 0;
+    let ownerGeneration_: number = 0;
+    let retainedOffset_: Offset = 0 as Offset;
+    let bytes_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -71,13 +80,15 @@ export const Manifest = {
         case 58: checkListLimit(epochs_.length, 'epochs', 400000); epochs_.push(UploadedEpoch.read(reader, beginNested(reader))); break;
         case 66: checkListLimit(pages_.length, 'pages', 400000); pages_.push(Extent.read(reader, beginNested(reader))); break;
         case 74: checkListLimit(objects_.length, 'objects'); objects_.push(Extent.read(reader, beginNested(reader))); break;
-        case 80: deletedAtMs_ = readVarint64(reader, 'uint64', 'deleted_at_ms'); break;
         case 88: nextProducerId_ = readVarint64(reader, 'uint64', 'next_producer_id'); break;
+        case 96: ownerGeneration_ = readVarint64(reader, 'uint64', 'owner_generation'); break;
+        case 104: retainedOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'retained_offset'), 'retained_offset'); break;
+        case 112: bytes_ = readVarint64(reader, 'uint64', 'bytes'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, clusterId: clusterId_, leaderEpoch: leaderEpoch_, revision: revision_, startOffset: startOffset_, endOffset: endOffset_, epochs: epochs_, pages: pages_, objects: objects_, deletedAtMs: deletedAtMs_, nextProducerId: nextProducerId_ };
+    return { sequence: sequence_, clusterId: clusterId_, leaderEpoch: leaderEpoch_, revision: revision_, startOffset: startOffset_, endOffset: endOffset_, epochs: epochs_, pages: pages_, objects: objects_, nextProducerId: nextProducerId_, ownerGeneration: ownerGeneration_, retainedOffset: retainedOffset_, bytes: bytes_ };
   },
   decode(bytes: Uint8Array): Manifest {
     return decodeMessage('Manifest', bytes, (reader) => Manifest.read(reader, reader.len));

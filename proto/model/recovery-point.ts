@@ -1,0 +1,9 @@
+/** The messages of a backup as plain data, for cores, which import no codecs. */
+export type {
+  Catalog,
+  LogCopy,
+  LogRange,
+  PointEntry,
+  PointRoot,
+  TopicCopy,
+} from '../generated/highwater/backup/v1/copies.ts';

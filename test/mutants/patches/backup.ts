@@ -1,0 +1,238 @@
+/** Mutants of recovery points, the ownership of a bucket, and restores. */
+import type { Mutant } from '../patch.ts';
+
+const catalog = 'broker/backup/core/catalog.ts';
+const points = 'broker/backup/core/recovery-point.ts';
+const policy = 'broker/backup/core/copy-policy.ts';
+const maker = 'broker/backup/point-maker.ts';
+const leader = 'broker/backup/leader-backups.ts';
+const plan = 'broker/backup/restore-plan.ts';
+const restore = 'broker/backup/restore.ts';
+const takeover = 'broker/backup/takeover.ts';
+
+export const backupMutants: readonly Mutant[] = [
+  {
+    name: 'backup/ends-before-offsets',
+    rule: 'S86',
+    breaks: 'A point reads the ends of the logs before it copies the offsets.',
+    patches: [
+      {
+        file: maker,
+        find: 'const ends = await this.#readBounds(partitions)',
+        replace: 'const ends = starts',
+      },
+    ],
+  },
+  {
+    name: 'backup/end-at-high-watermark',
+    rule: 'S86',
+    breaks: 'A point ends at the high watermark, below acknowledged outputs.',
+    patches: [
+      {
+        file: leader,
+        find: 'endOffset: replica.logEndOffset',
+        replace: 'endOffset: replica.highWatermark',
+      },
+    ],
+  },
+  {
+    name: 'backup/publish-before-upload',
+    rule: 'S86',
+    breaks: 'A point is published while its records wait for their upload.',
+    patches: [
+      {
+        file: leader,
+        find: 'await remote.upload(endOffset, keepFrom, wait)',
+        replace: '(await remote.upload(0, keepFrom, wait))',
+      },
+    ],
+  },
+  {
+    name: 'backup/publish-despite-failure',
+    rule: 'S86',
+    breaks: 'A point is published although a coordinator or a partition could not be copied.',
+    patches: [
+      {
+        file: maker,
+        find: 'this.#failure === undefined ? this.#write(image, shards, ranges) : undefined',
+        replace: 'this.#write(image, shards, ranges)',
+      },
+    ],
+  },
+  {
+    name: 'backup/ignore-divergence',
+    rule: 'S86',
+    breaks: 'A restored offset stays beyond the end of its leader epoch.',
+    patches: [
+      {
+        file: 'broker/backup/core/rewind.ts',
+        find: 'next?.startOffset ?? position',
+        replace: 'position',
+      },
+    ],
+  },
+  {
+    name: 'backup/forget-queue-progress',
+    rule: 'S86',
+    breaks: 'A restored queue starts where its settings say.',
+    patches: [
+      {
+        file: plan,
+        find: 'hasProgress ? planShares(source, queues, isSameLog) : []',
+        replace: '[]',
+      },
+    ],
+  },
+  {
+    name: 'backup/forget-unfinished-jobs',
+    rule: 'S86',
+    breaks: 'A restored queue counts every job below its scan offset as finished.',
+    patches: [
+      {
+        file: 'broker/queue/core/restored-progress.ts',
+        find: 'part.jobs.push(...jobs);',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'backup/keep-later-deletions',
+    rule: 'S86',
+    breaks: 'A takeover hides inputs that were deleted after the point.',
+    patches: [
+      {
+        file: takeover,
+        find: 'start < manifest.startOffset && start >= manifest.retainedOffset',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'backup/append-across-histories',
+    rule: 'S86',
+    breaks: 'The copy of a compacted log is continued after an unclean election.',
+    patches: [{ file: policy, find: 'copy.uncleanEpoch === log.uncleanEpoch &&', replace: '' }],
+  },
+  {
+    name: 'backup/miss-tombstone',
+    rule: 'S86',
+    breaks: 'A copy is continued although a tombstone may have come and gone.',
+    patches: [
+      {
+        file: policy,
+        find: 'hasNewRecords && nowMs - currentAtMs >= log.deleteRetentionMs / 2',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'backup/remove-named-page',
+    rule: 'S87',
+    breaks: 'A page is removed although the horizon names it.',
+    patches: [{ file: points, find: '&& !this.#pages.has(name)', replace: '' }],
+  },
+  {
+    name: 'backup/remove-held-copy',
+    rule: 'S87',
+    breaks: 'A copy is removed although a held point names it.',
+    patches: [
+      {
+        file: points,
+        find: 'this.#anchors.some((anchor) => copyIn(anchor) === name)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'backup/release-deleted-records',
+    rule: 'S87',
+    breaks: 'Deleted records leave the bucket although a point has them.',
+    patches: [
+      {
+        file: 'broker/tiering/core/tiering-policy.ts',
+        find: 'Math.min(input.keepFrom, startOffset)',
+        replace: 'startOffset',
+      },
+    ],
+  },
+  {
+    name: 'backup/remove-young-archive',
+    rule: 'S87',
+    breaks: 'A deleted topic is removed because it is too young for the horizon to name it.',
+    patches: [{ file: points, find: 'manifest.revision < root.revision &&', replace: '' }],
+  },
+  {
+    name: 'backup/expire-held-point',
+    rule: 'S87',
+    breaks: 'A held point expires.',
+    patches: [{ file: catalog, find: '|| holdReason !== undefined', replace: '' }],
+  },
+  {
+    name: 'backup/keep-erased-records',
+    rule: 'L15',
+    breaks: 'The copy of a compacted log is never renewed for its age.',
+    patches: [
+      { file: policy, find: 'nowMs - copy.beganAtMs >= log.backupRetentionMs', replace: 'false' },
+    ],
+  },
+  {
+    name: 'backup/takeover-without-fence',
+    rule: 'S88',
+    breaks: "A takeover leaves the manifests to the former owner's leaders.",
+    patches: [
+      {
+        file: 'broker/tiering/core/manifest.ts',
+        find: 'manifest.ownerGeneration >= owner.ownerGeneration',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'backup/ignore-owner',
+    rule: 'S88',
+    breaks: 'A cluster uses a bucket that belongs to another.',
+    patches: [{ file: catalog, find: 'if (owner === cluster) return;', replace: 'return;' }],
+  },
+  {
+    name: 'backup/keep-lock-epoch',
+    rule: 'S89',
+    breaks: 'A restore does not raise the epoch of lock tokens.',
+    patches: [
+      {
+        file: 'broker/coordinator/lock/lock-shard.ts',
+        find: 'epochBase() + log.epoch',
+        replace: 'log.epoch',
+      },
+    ],
+  },
+  {
+    name: 'backup/reuse-lock-epoch',
+    rule: 'S89',
+    breaks: 'Two restores from one point get the same lock epoch.',
+    patches: [
+      {
+        file: restore,
+        find: '{ ...this.#options, clusterId, isRestoring: pauses })).lockEpoch',
+        replace: '{ ...this.#options, clusterId, isRestoring: pauses })) && 2_000_000',
+      },
+    ],
+  },
+  {
+    name: 'backup/no-hold-after-loss',
+    rule: 'S90',
+    breaks: 'The point before an unclean election is not held.',
+    patches: [{ file: points, find: 'epoch !== (epochs.get(key) ?? epoch)', replace: 'false' }],
+  },
+  {
+    name: 'backup/succeed-despite-loss',
+    rule: 'S91',
+    breaks: 'A restore opens its topics although offsets are missing.',
+    patches: [{ file: restore, find: 'await this.#checkLosses(false);', replace: '' }],
+  },
+  {
+    name: 'backup/resume-from-newer-point',
+    rule: 'S91',
+    breaks: 'A resumed restore chooses its point anew.',
+    patches: [{ file: restore, find: 'if (entry) return entry;', replace: '' }],
+  },
+];
