@@ -6,7 +6,7 @@ import type {
   DescribeBackupResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
-import { describeBlocker } from '../../proto/model/backup-blocker.ts';
+import { describeBlocker } from '../../proto/model/backup-status.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { ObjectStoreError, toRemoteError } from '../../proto/runtime/object-store.ts';

@@ -54,7 +54,7 @@ export function parsePointChoice(context: CommandContext): PointChoice | undefin
   if (/^\d{1,11}$/.test(text)) return { sequence: Number(text) };
   const position = parsePosition(text, commandClock(context).wall());
   if (typeof position === 'object' && 'timestamp' in position)
-    return { timeMs: Number(position.timestamp) };
+    return { timeMs: position.timestamp };
   throw new UsageError(
     `--at ${JSON.stringify(text)}: expected a time such as 2027-01-31T09:30:00Z, an age such as -2h, or the number of a recovery point`,
   );

@@ -52,8 +52,8 @@ export class ClientRestoreTarget implements RestoreTarget {
     return (await this.#client.admin.listTopics(this.#limits)).map(({ topicId, name, config }) => ({
       topicId: topicId as TopicId,
       name,
-      guard: String(config['guard.lock'] ?? ''),
-      origin: String(config['restored.from'] ?? ''),
+      guard: config['guard.lock'] ?? '',
+      origin: config['restored.from'] ?? '',
     }));
   }
 

@@ -1,7 +1,7 @@
 /** Lists, makes and holds the recovery points in a cluster's bucket. */
 
 import { adminService, type BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
-import { describeBlocker } from '../../proto/model/backup-blocker.ts';
+import { describeBlocker } from '../../proto/model/backup-status.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateCount, validateOptions, withDurations } from '../validation.ts';

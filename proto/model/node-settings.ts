@@ -450,6 +450,7 @@ function toConfig(text: (name: SettingName) => string) {
   const number = (name: SettingName) => Number(text(name));
   const path = (name: SettingName) => (text(name) === '' ? undefined : text(name));
   const address = (name: SettingName) => (text(name) === '' ? undefined : parseAddress(text(name)));
+  const bucket = text('remote-storage');
   return {
     dataDirectory: text('data'),
     nodeId: nodeId(number('node-id')),
@@ -486,10 +487,7 @@ function toConfig(text: (name: SettingName) => string) {
     reassignmentBytesPerSecond: number('reassignment-bytes-per-second'),
     autoRepairAfterMs: number('auto-repair-after-ms'),
     scrubBytesPerSecond: number('scrub-bytes-per-second'),
-    remoteStorage:
-      text('remote-storage') === ''
-        ? undefined
-        : parseStorageUrl(text('remote-storage'), 'remote-storage'),
+    remoteStorage: bucket === '' ? undefined : parseStorageUrl(bucket, 'remote-storage'),
     backup: {
       intervalMs: number('backup-interval-ms'),
       retentionMs: number('backup-retention-ms'),

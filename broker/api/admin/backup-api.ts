@@ -1,13 +1,13 @@
 /** Authorizes requests about the backup. `broker/backup` does the work. */
 
+import { topicNamed } from '../../../proto/metadata/image.ts';
 import type {
   BackupBlocker,
   BackupStatus,
   CreateRecoveryPointResponse,
   DescribeBackupResponse,
   HoldRecoveryPointRequest,
-} from '../../../proto/generated/highwater/v1/admin.ts';
-import { topicNamed } from '../../../proto/metadata/image.ts';
+} from '../../../proto/model/backup-status.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { type MetadataSource, requireLoaded } from '../../cluster/metadata-source.ts';

@@ -1,6 +1,5 @@
 /** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
 
-import type { BackupStatus } from '../../../proto/generated/highwater/v1/admin.ts';
 import { viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   isColocated,
@@ -21,6 +20,7 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
+import type { BackupStatus } from '../../../proto/model/backup-status.ts';
 import { type CoordinatorFailure } from '../../../proto/model/coordinator-failure.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { failureToError } from '../../../proto/model/failure.ts';
