@@ -28,6 +28,7 @@ import { LockApi } from './lock/lock-api.ts';
 import { MetadataApi } from './metadata/metadata-api.ts';
 import { RoutingApi } from './metadata/routing-api.ts';
 import { type LeaderGateway, PlainRecordsApi } from './plain/plain-records-api.ts';
+import { refuseIfClosed } from './produce/closed-topics.ts';
 import { ProduceApi } from './produce/produce-api.ts';
 import { brokerQueueLogs } from './queue/broker-queue-logs.ts';
 import { DeliveryApi } from './queue/delivery-api.ts';
@@ -90,6 +91,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const produce = new ProduceApi(dependencies);
   const fetch = new FetchApi(dependencies);
   const transactions = new TransactionApi(dependencies);
+  produce.addCheck(({ hosted: { topic } }) => refuseIfClosed(topic.name, topic.guardLock));
   produce.addCheck((candidate) => transactions.checkAppend(candidate));
   const offsets = new OffsetsApi(dependencies);
   const guards = new GuardVerifier(dependencies);

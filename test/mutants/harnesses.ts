@@ -375,6 +375,8 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectErasedRecordsLeave(),
     (module) => module.expectEmptyLeaderErasesNothing(),
     (module) => module.expectOffsetsFollowHistory(module.tiered),
+    (module) => module.expectOffsetsFollowHistory(module.compacted),
+    (module) => module.expectEndsFollowOffsets(),
   ]),
   {
     name: 'backup-simulator',

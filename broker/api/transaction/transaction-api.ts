@@ -47,6 +47,7 @@ import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName, checkGroupName } from '../admission.ts';
 import { lookUpTopic } from '../hosted-partitions.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
+import { refuseIfClosed } from '../produce/closed-topics.ts';
 import type { RequestContext } from '../request.ts';
 
 export interface TransactionApiOptions {
@@ -321,7 +322,10 @@ export class TransactionApi {
     const topic = lookUpTopic(metadata.image, ref);
     if (topic === undefined) return createFailure('UNKNOWN_TOPIC');
     if (!topic.partitions.has(ref.partition)) return createFailure('UNKNOWN_PARTITION');
-    return partitionParticipant({ topicId: topic.topicId, partition: ref.partition });
+    return (
+      refuseIfClosed(topic.name, topic.settings.guardLock) ??
+      partitionParticipant({ topicId: topic.topicId, partition: ref.partition })
+    );
   }
 
   #shardFor(

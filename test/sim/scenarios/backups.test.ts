@@ -8,6 +8,7 @@ import {
   expectDeletedInputsReturn,
   expectDeletedKeyStaysDeleted,
   expectEmptyLeaderErasesNothing,
+  expectEndsFollowOffsets,
   expectErasedRecordsLeave,
   expectFormerOwnerChangesNothing,
   expectIncompleteRestoreResumes,
@@ -26,6 +27,7 @@ const combined = 'broker,controller';
 
 describe('a restore', () => {
   it('has the outputs of every input that its offsets skip', expectOutputsInPoint);
+  it('has the output of an input that was handled during its point', expectEndsFollowOffsets);
   it.each([tiered, compacted])(
     'moves an offset back to where an unclean election changed the log (%j)',
     slow,

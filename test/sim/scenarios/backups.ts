@@ -105,6 +105,14 @@ export class BackupScene {
       }
   }
 
+  async moveGroupsTo(node: number): Promise<void> {
+    await this.admin.reassignPartition({ topic: '__groups', partition: 0 }, [node]);
+    await this.until(
+      'the groups have moved',
+      async () => (await this.admin.listReassignments()).length === 0,
+    );
+  }
+
   async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     for (
       const deadlineMs = this.world.time.now() + 30_000;
@@ -169,6 +177,32 @@ export function expectOutputsInPoint(): Promise<void> {
   return BackupScene.play(script, {}, twoBrokers);
 }
 
+/** An input that is handled while a point is being made is either repeated, or has its output in the point. */
+export function expectEndsFollowOffsets(): Promise<void> {
+  const script = async (scene: BackupScene): Promise<void> => {
+    const { admin, cluster } = scene;
+    await scene.create({ orders: tiered, invoices: tiered }, [2]);
+    await scene.create({ distant: tiered }, [3]);
+    await scene.send('orders', 'a', 'b');
+    await scene.consume('billing', 'orders', 1);
+    await scene.moveGroupsTo(2);
+    await admin.backups.create();
+    // The point waits for this leader's first answer, and has that of the other.
+    cluster.node(3)?.pause();
+    const point = admin.backups.create();
+    await scene.world.sleep(50);
+    await scene.send('invoices', 'for b');
+    await scene.consume('billing', 'orders', 1);
+    cluster.node(3)?.resume();
+    await point;
+    await scene.replaceCluster();
+    await scene.restore();
+    deepStrictEqual(await scene.committed('billing'), [2]);
+    deepStrictEqual(await scene.read('invoices'), ['for b']);
+  };
+  return BackupScene.play(script, {}, twoBrokers);
+}
+
 /** A group that has not noticed an unclean election must not skip the records that took its offsets. */
 export function expectOffsetsFollowHistory(config: TopicConfig): Promise<void> {
   const script = async (scene: BackupScene): Promise<void> => {
@@ -176,15 +210,13 @@ export function expectOffsetsFollowHistory(config: TopicConfig): Promise<void> {
     await scene.create({ orders: { ...config, 'min.insync.replicas': 1 } }, [2, 3]);
     await scene.send('orders', 'kept');
     await scene.consume('billing', 'orders', 1);
-    await scene.admin.reassignPartition({ topic: '__groups', partition: 0 }, [4]);
-    await scene.until(
-      'the groups have moved',
-      async () => (await scene.admin.listReassignments()).length === 0,
-    );
+    await scene.moveGroupsTo(4);
     await scene.admin.backups.create();
     cluster.node(3)?.kill();
     await scene.send('orders', 'lost', 'lost too');
     await scene.consume('billing', 'orders', 2);
+    // A compacted topic's copy then has the lost records. A tiered topic would get them back.
+    if (config === compacted) await scene.admin.backups.create();
     cluster.node(2)?.kill();
     cluster.node(3)?.start();
     await scene.electUncleanly();

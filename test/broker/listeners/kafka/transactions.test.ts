@@ -136,6 +136,22 @@ describe('TV1 transactions', () => {
     ]);
   });
 
+  it('leave no marker in a topic that is being restored, and neither do TV2 transactions', async () => {
+    const { client, run, time } = scenario;
+    const topic = 'restored';
+    const config = { 'guard.lock': '__restoring-x' };
+    await run(client.admin.createTopic({ name: topic, partitions: 1, config }));
+    const producer = await openProducer('early');
+    expect(await producer.add([topic])).toEqual([kafkaErrors.INVALID_RECORD]);
+    await producer.end(3, false);
+    await expect(
+      run(client.producer().transaction((transaction) => transaction.send({ topic, value: 'v' }))),
+    ).rejects.toThrow('is being restored');
+    await time.advance(1_000);
+    const { partitions } = await run(client.admin.describeTopic(topic));
+    expect(partitions[0]?.progress[0]?.logEndOffset).toBe(0n);
+  });
+
   it('close the connection of an EndTxn that its retry has overtaken (KAFKA-17754)', async () => {
     const producer = await openProducer('overtaken');
     await producer.add();
