@@ -65,7 +65,7 @@ export class BackupCoordinator {
   #last: { readonly entry: PointEntry; readonly startedMs: number } | undefined;
   #attemptedMs = -Infinity;
   #dueMs = -Infinity;
-  /** Someone is waiting for a point that begins after this. */
+  /** An operator is waiting for a point that begins after this. */
   #wantedMs = -Infinity;
 
   constructor(options: BackupCoordinatorOptions) {
@@ -78,6 +78,7 @@ export class BackupCoordinator {
     const loops = [
       this.#makePoints(),
       this.#repeat(cleanupMs, 'remove expired objects', () => this.#clean()),
+      this.#repeat(intervalMs, 'copy the compacted topics', () => this.#storeCopies()),
       this.#repeat(heartbeatMs, 'write the heartbeat', () =>
         options.ownership.writeHeartbeat(heartbeatMs),
       ),
@@ -116,12 +117,13 @@ export class BackupCoordinator {
     waitedMs,
     maxWaitMs,
     topicId,
+    isRoutine,
   }: RequestPointRequest): Promise<CreateRecoveryPointResponse> {
     const { clock, nodeId } = this.#options;
     const sinceMs = clock.now() - waitedMs;
     const found = () =>
       this.#last !== undefined && this.#last.startedMs > sinceMs ? this.#last.entry : undefined;
-    this.#wantedMs = Math.max(this.#wantedMs, sinceMs);
+    if (!isRoutine) this.#wantedMs = Math.max(this.#wantedMs, sinceMs);
     // A new request does not wait for the backoff. A repeated one does.
     if (sinceMs >= this.#attemptedMs)
       this.#dueMs = Math.min(this.#dueMs, Math.max(this.#attemptedMs + minGapMs, sinceMs + 1));
@@ -256,6 +258,13 @@ export class BackupCoordinator {
     };
     // The caller learns that there is no point, and warns.
     await store().catch(() => undefined);
+  }
+
+  /** Compacted logs have no uploader of their own, so a point that waits must not hold them up. */
+  async #storeCopies(): Promise<void> {
+    const { clock, intervalMs, ownership } = this.#options;
+    if (this.#maker === undefined || clock.now() - this.#attemptedMs < intervalMs) return;
+    await (await this.#createMaker(await ownership.confirm(), false)).storeCopies();
   }
 
   /** While an anchor is unreadable, everything counts as needed. */

@@ -109,7 +109,12 @@ export class BrokerBackups implements BackupService {
     if (ownership === undefined || metadata.isStale || !topics.some(isBackedUp)) return;
     const { catalog } = ownership;
     if (catalog !== undefined && catalog.owner !== ownership.clusterId) return;
-    const reason = await this.requestPoint({ topicId, timeoutMs, waitedMs: 0 }).then(
+    const reason = await this.requestPoint({
+      topicId,
+      timeoutMs,
+      waitedMs: 0,
+      isRoutine: true,
+    }).then(
       ({ point, blocker }) => (point === undefined ? describeBlocker(blocker) : undefined),
       (caught: unknown) => HighwaterError.from(caught).message,
     );

@@ -69,12 +69,14 @@ export class LogCopier {
   /** Brings a copy up to the last stable offset. Make one call at a time. */
   async copy(request: StoreLogRequest): Promise<StoredRange> {
     const known = await this.#choose(request);
+    // An earlier leader may have compacted records before this replica fetched them.
+    const cleanedTo = known === this.#current ? this.#replica.log.cleanedTo : Infinity;
     // After a failure, the index may have been written or not.
     this.#current = undefined;
     const isNamed = known?.stored.name === request.previous;
     const currentAtMs = Math.max(known?.value.copiedAtMs ?? 0, isNamed ? request.previousAtMs : 0);
     const times = { nowMs: this.#context.clock.wall(), currentAtMs };
-    const verdict = known && judgeCopy(known.value, this.#describeLog(), times);
+    const verdict = known && judgeCopy(known.value, { ...this.#describeLog(), cleanedTo }, times);
     const base =
       known === undefined || verdict === 'replace' ? this.#begin(request.sequence) : known;
     const { small, large } = this.#context.slots;
@@ -192,7 +194,7 @@ export class LogCopier {
     }
   }
 
-  #describeLog(): CopiedLog {
+  #describeLog(): Omit<CopiedLog, 'cleanedTo'> {
     const { topicId, partition, logStartOffset, log } = this.#replica;
     const image = this.#context.image();
     return {

@@ -133,7 +133,7 @@ export class Ownership {
   #wrongBucket(reason: string): HighwaterError {
     return new HighwaterError(
       'REMOTE_STORAGE_UNAVAILABLE',
-      `${this.bucket.store.url} is not this cluster's bucket, because ${reason}; give every broker the same remote-storage`,
+      `${this.bucket.store.url} is not this cluster's bucket, because ${reason}; check that it is mounted, and that every broker has the same remote-storage`,
     );
   }
 }

@@ -126,6 +126,14 @@ export class PointMaker {
     await this.#storeLogs(partitions, bounds, bounds);
   }
 
+  /** Brings the copies of compacted logs up to date, without making a point or waiting for transactions. */
+  storeCopies(): Promise<void> {
+    const partitions = backedUpPartitions(this.#options.metadata.image).filter(
+      ({ topic }) => !topic.settings.isTiered,
+    );
+    return this.#forEach(partitions, async (hosted) => void (await this.#storeLog(hosted, 0, 0)));
+  }
+
   async #readBounds(partitions: readonly HostedPartition[]): Promise<Bounds> {
     const bounds: Bounds = new Map();
     await this.#forEach(partitions, async (hosted) => {

@@ -76,6 +76,7 @@ export interface PlanOptions {
   readonly overrides: ReadonlyMap<string, string>;
   /** Leaves tiered records in the bucket where possible. */
   readonly mayContinue: boolean;
+  readonly isExact: boolean;
   readonly isProgressOnly: boolean;
 }
 
@@ -106,7 +107,11 @@ function planTopic(
   options: PlanOptions,
 ): TopicPlan {
   const name = options.rename ?? source.name;
-  const origin = restoreOrigin(source.topicId, point.entry.sequence);
+  const origin = restoreOrigin({
+    ...options,
+    topicId: source.topicId,
+    sequence: point.entry.sequence,
+  });
   const existing = options.existing.get(name);
   const takeover = options.mayContinue
     ? planTakeover(source, point.root.nextProducerId, options.clusterId)
@@ -195,9 +200,12 @@ function planShares(
     const saved = new Map(byQueue.get(queueId)?.map((share) => [share.partition, share]));
     if (isSameLog) return Array.from(saved.values(), (share) => ({ ...share, queue }));
     if (saved.size === 0 && !topics.includes(source.name)) return [];
-    return source.logs.flatMap((log, index) => {
-      if (log.endOffset === 0) return [];
-      const partition = partitionNumber(index);
+    return Array.from({ length: source.partitions }).flatMap((_, index) => {
+      const [log = emptyArchive, partition] = [source.logs[index], partitionNumber(index)];
+      if (log.endOffset === 0)
+        return saved.has(partition)
+          ? { queue, partition, blocks: [], position: startingAt(log.endOffset) }
+          : [];
       const { position = startingAt(log.startOffset), blocks = [] } = saved.get(partition) ?? {};
       const scanOffset = saved.has(partition)
         ? rewind(position.scanOffset, position.scanEpoch, log)

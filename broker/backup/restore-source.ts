@@ -15,6 +15,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
+import { readTopicSetting } from '../../proto/model/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { StoredBlock } from '../queue/core/share-partition.ts';
 import { parseShareKey, type ShareId, type SharePosition } from '../queue/core/share-store.ts';
@@ -30,7 +31,10 @@ import type { BackupBucket } from './backup-bucket.ts';
 import { type Point, rangeKey } from './core/recovery-point.ts';
 
 /** A point by its number, or the last one that was completed by a time. */
-export type PointChoice = { readonly sequence: number } | { readonly timeMs: number };
+export type PointChoice =
+  | { readonly sequence: number }
+  /** `isAge` means that the same command gives a later time when it is repeated. */
+  | { readonly timeMs: number; readonly isAge?: boolean };
 
 export interface SourceQuery {
   /** The name or ID of one topic. Undefined selects the whole cluster. */
@@ -74,7 +78,7 @@ export async function readCatalog(
     return { ...stored.value, damage: stored.damage };
   throw new HighwaterError(
     'INVALID_REQUEST',
-    `${bucket.store.url} has no recovery point, so nothing can be restored from it; check the URL, or run "highwater backup now" on its cluster`,
+    `${bucket.store.url} has no recovery point; check the URL, or run "highwater backup now" on its cluster`,
   );
 }
 
@@ -89,9 +93,10 @@ export function findPoint({ points }: Catalog, choice: PointChoice): PointEntry 
     'sequence' in choice
       ? choice.sequence
       : `at or before ${new Date(choice.timeMs).toISOString()}`;
+  const oldest = points[0] === undefined ? '' : `; the oldest is ${describePoint(points[0])}`;
   throw new HighwaterError(
     'INVALID_REQUEST',
-    `there is no recovery point ${wanted}; run "highwater backup list" to see which there are`,
+    `there is no recovery point ${wanted}${oldest}; run "highwater backup list" to see which there are`,
   );
 }
 
@@ -99,20 +104,27 @@ export function describePoint({ sequence, completedAtMs }: PointEntry): string {
   return `recovery point ${sequence} of ${new Date(completedAtMs).toISOString()}`;
 }
 
-/** Finds the last point that has a topic, which may since have been deleted. */
+/** Finds the last point that has a topic's records, or else the last that lists it. It may have been deleted. */
 export async function findPointWith(
   bucket: BackupBucket,
   { points }: Catalog,
   topic: string,
 ): Promise<PointEntry> {
+  let listed: { readonly entry: PointEntry; readonly topicId: string } | undefined;
   for (const [index, entry] of [...points.entries()].reverse()) {
     if (entry.metadataSequence === points[index + 1]?.metadataSequence) continue;
     const read = async () =>
       bucket.readPage(MetadataCopy, (await bucket.readPage(PointRoot, entry.page)).metadata);
     const metadata = await read().catch(onDamage(() => undefined));
     // An unreadable point may have the topic, so it must be reported instead of passed over.
-    if (metadata === undefined || selectTopics(metadata, topic).length > 0) return entry;
+    if (metadata === undefined) return entry;
+    const [found] = selectTopics(metadata, listed?.topicId ?? topic);
+    if (found === undefined && listed !== undefined) break;
+    if (found === undefined) continue;
+    if (readTopicSetting(found.config, 'remote.storage.enable')) return entry;
+    listed ??= { entry, topicId: found.topicId };
   }
+  if (listed !== undefined) return listed.entry;
   throw new HighwaterError(
     'UNKNOWN_TOPIC',
     `no recovery point in ${bucket.store.url} has a topic "${topic}"`,
@@ -177,7 +189,7 @@ export async function offerEarlierPoint(
       throw error;
     });
     if (problems.length === 0)
-      return `use the intact ${describePoint(entry)} with --at ${entry.sequence}`;
+      return `use the intact ${describePoint(entry)} with --at ${entry.sequence}, which lacks every record and topic that is newer`;
   }
   return 'put back the damaged objects, since no earlier point was found without damage';
 }

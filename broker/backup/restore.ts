@@ -22,7 +22,6 @@ import {
   type TopicIdPartition,
 } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import { isRestoring, parseRestoreOrigin } from '../../proto/model/restore.ts';
 import { explicitTopicSetting, readTopicSetting } from '../../proto/model/topic-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
@@ -37,6 +36,7 @@ import {
 import type { BackupBucket } from './backup-bucket.ts';
 import { restoredLockEpoch } from './core/catalog.ts';
 import { Replay } from './core/replay.ts';
+import { choosePoint } from './restore-choice.ts';
 import {
   type ExistingTopic,
   isRebuilt,
@@ -46,8 +46,6 @@ import {
 } from './restore-plan.ts';
 import {
   describePoint,
-  findPoint,
-  findPointWith,
   offerEarlierPoint,
   openSource,
   type PointChoice,
@@ -154,16 +152,19 @@ export class Restore {
       await checkOwnerIsGone(bucket, { ...options, clusterId });
     const catalog = await readCatalog(bucket);
     const topics = await target.listTopics();
-    const entry = await choosePoint(bucket, catalog, { ...options, clusterId, topics });
-    const source = await openSource(bucket, entry, {
+    const { entry, isExact } = await choosePoint(bucket, catalog, {
       ...options,
-      isExact: options.at !== undefined,
-    }).catch(async (caught: unknown) => {
-      const { code, message } = HighwaterError.from(caught);
-      if (code !== 'CORRUPT_LOG') throw caught;
-      const advice = await adviseOn(bucket, catalog, entry, options);
-      throw new HighwaterError(code, `${describePoint(entry)} is damaged: ${message}; ${advice}`);
+      clusterId,
+      topics,
     });
+    const source = await openSource(bucket, entry, { ...options, isExact }).catch(
+      async (caught: unknown) => {
+        const { code, message } = HighwaterError.from(caught);
+        if (code !== 'CORRUPT_LOG') throw caught;
+        const advice = await adviseOn(bucket, catalog, entry, options);
+        throw new HighwaterError(code, `${describePoint(entry)} is damaged: ${message}; ${advice}`);
+      },
+    );
     const isLastOfOwner = !catalog.points.some(
       (later) => later.sequence > entry.sequence && later.clusterId !== clusterId,
     );
@@ -171,12 +172,9 @@ export class Restore {
       ...options,
       clusterId,
       machineCount,
+      isExact,
       existing: new Map(topics.map((topic) => [topic.name, topic])),
-      mayContinue:
-        options.takesOver &&
-        options.at === undefined &&
-        entry.clusterId !== clusterId &&
-        isLastOfOwner,
+      mayContinue: options.takesOver && !isExact && entry.clusterId !== clusterId && isLastOfOwner,
     });
     await validate(plans, target, options);
     return new Restore({ bucket, catalog, source, plans }, target, options);
@@ -185,8 +183,16 @@ export class Restore {
   /** What is known to be missing before anything has been changed. */
   get losses(): string[] {
     const conflicts = this.plans.filter(({ action }) => action === 'conflict');
+    // Only a whole cluster is expected to have topics that are not backed up.
+    const empty = this.plans.filter(
+      ({ action }) => action === 'create' && this.#options.topic !== undefined,
+    );
     return [
       ...this.source.damage,
+      ...empty.map(
+        ({ source }) =>
+          `the records of "${source.name}", because its remote.storage.enable was off`,
+      ),
       ...conflicts.map(
         ({ name }) =>
           `topic "${name}", because this cluster has another topic of that name; stop its applications and delete it, or restore it with "highwater topic restore --as"`,
@@ -306,12 +312,12 @@ export class Restore {
     const skip = (message: string): void => {
       const loss = `${describeOffsets(object)} of ${topic}/${partition}: ${message}`;
       // A resumed restore could not fill the gap.
+      this.#miss(loss);
       if (!this.#options.acceptsLoss)
         throw new HighwaterError(
           'CORRUPT_LOG',
           `cannot restore ${loss}; put the object back, or add --accept-loss to restore the rest. "highwater storage verify" looks for an intact recovery point`,
         );
-      this.#miss(loss);
     };
     return (await object.read().catch(onDamage(skip))) ?? [];
   }
@@ -384,41 +390,6 @@ export class Restore {
   }
 }
 
-/**
- * An interrupted restore continues from its point. Outputs from an older point than the offsets would
- * make consumers skip work. A new cluster's own points are passed over, since they lack the old data.
- */
-async function choosePoint(
-  bucket: BackupBucket,
-  catalog: Catalog,
-  {
-    at,
-    topic,
-    rename,
-    clusterId,
-    topics,
-  }: RestoreOptions & { readonly clusterId: ClusterId; readonly topics: readonly ExistingTopic[] },
-): Promise<PointEntry> {
-  if (at !== undefined) return findPoint(catalog, at);
-  for (const { name, guard, origin } of topics) {
-    const { topicId, sequence } = parseRestoreOrigin(origin);
-    const isWanted =
-      topic === undefined ||
-      name === (rename ?? topic) ||
-      (rename === undefined && topicId === topic);
-    const entry =
-      isWanted &&
-      isRestoring({ guardLock: guard }) &&
-      catalog.points.find((point) => point.sequence === sequence);
-    if (entry) return entry;
-  }
-  if (topic !== undefined) return findPointWith(bucket, catalog, topic);
-  return (
-    catalog.points.findLast((point) => point.clusterId !== clusterId) ??
-    findPoint(catalog, { timeMs: Infinity })
-  );
-}
-
 function adviseOn(
   bucket: BackupBucket,
   catalog: Catalog,
@@ -445,7 +416,7 @@ async function validate(
   if (owner !== undefined && owner !== target.clusterId)
     throw new HighwaterError(
       'INVALID_CONFIG',
-      `the remote-storage of this cluster belongs to cluster ${owner}, so restored topics could not upload to it. If that cluster is gone, add --take-over. Otherwise give this cluster its own bucket or prefix, or add --config remote.storage.enable=false`,
+      `the remote-storage of this cluster belongs to cluster ${owner}, so restored topics could not upload to it. If that cluster is gone, add --take-over, or run "highwater backup take-over" first. Otherwise give this cluster its own bucket or prefix, or add --config remote.storage.enable=false`,
     );
   for (const plan of missing) await target.createTopic(plan, true);
 }

@@ -21,7 +21,7 @@ import {
 } from '../tiering/partition-bucket.ts';
 import { onDamage } from './archived-log.ts';
 import type { BackupBucket } from './backup-bucket.ts';
-import { takeOver } from './core/catalog.ts';
+import { emptyCatalog, takeOver } from './core/catalog.ts';
 
 export interface TakeoverOptions {
   readonly clock: Clock;
@@ -29,12 +29,12 @@ export interface TakeoverOptions {
   readonly clusterId: ClusterId;
   /** The cluster makes no recovery points until `finishRestore`. */
   readonly isRestoring: boolean;
+  /** Lets the cluster start afresh in a bucket that has no catalog, under this ID. */
+  readonly newBucketId?: string | undefined;
 }
 
 /** The interval of the heartbeat, unless recovery points are more frequent. */
 export const maxHeartbeatMs = 5_000;
-/** A heartbeat this old is not worth watching, even if the clocks differ. */
-const silentMs = 300_000;
 const watchedHeartbeats = 3;
 const minWatchMs = 2_000;
 const concurrentManifests = 32;
@@ -52,7 +52,6 @@ export async function checkOwnerIsGone(
   const owner = (await bucket.readCatalog())?.value.owner;
   const { value: last, version } = await bucket.readHeartbeat();
   if (owner === undefined || owner === clusterId) return;
-  if (last !== undefined && clock.wall() - last.writtenAtMs > silentMs) return;
   const watchMs = Math.max(minWatchMs, watchedHeartbeats * (last?.intervalMs ?? maxHeartbeatMs));
   note(`Watching the bucket for ${watchMs / 1_000} s, to see that its owner is gone.`);
   for (const endMs = clock.now() + watchMs; clock.now() < endMs; ) {
@@ -71,12 +70,13 @@ export async function takeOverBucket(
   options: TakeoverOptions,
 ): Promise<Catalog> {
   const { store } = bucket;
-  const { clusterId, clock, isRestoring, signal } = options;
+  const { clusterId, clock, isRestoring, newBucketId, signal } = options;
   const catalog = await bucket.updateCatalog((current) => {
     if (current !== undefined) return takeOver(current, clusterId, isRestoring);
+    if (newBucketId !== undefined) return emptyCatalog(newBucketId, clusterId);
     throw new HighwaterError(
       'INVALID_REQUEST',
-      `no cluster has used ${store.url}, so there is nothing to take over`,
+      `${store.url} has no catalog, so there is nothing to take over. If the former bucket is lost for good, add --force to start afresh in this one`,
     );
   });
   await bucket.writeHeartbeat({

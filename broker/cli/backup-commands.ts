@@ -11,7 +11,9 @@ import {
 import { clusterOptions, withClient } from '../../client/cli/connection.ts';
 import { plural } from '../../client/cli/output.ts';
 import type { RecoveryPoint } from '../../proto/generated/highwater/v1/admin.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId } from '../../proto/model/ids.ts';
+import { readCatalog } from '../backup/restore-source.ts';
 import { checkOwnerIsGone, takeOverBucket } from '../backup/takeover.ts';
 import { verifyBucket } from '../backup/verify.ts';
 import {
@@ -43,11 +45,7 @@ export const backupListCommand: Command = {
     const points: readonly RecoveryPoint[] =
       url === undefined
         ? await withClient(context, ({ admin }) => admin.backups.list({ signal }))
-        : await withBucket(
-            context,
-            url,
-            async (bucket) => (await bucket.readCatalog())?.value.points ?? [],
-          );
+        : (await withBucket(context, url, readCatalog)).points;
     const nowMs = commandClock(context).wall();
     output.rows(
       ['point', 'time', 'age', 'cluster', 'heldFor'],
@@ -121,7 +119,11 @@ function holdCommand(verb: 'hold' | 'release', effect: string): Command {
 
 export const backupTakeOverCommand: Command = {
   options: [
-    { name: 'force', description: 'Take the bucket even from a cluster that is running.' },
+    {
+      name: 'force',
+      description:
+        'Take the bucket even from a cluster that is running, or start afresh in an empty one.',
+    },
     ...clusterOptions,
   ],
   examples: ['highwater backup take-over'],
@@ -140,7 +142,10 @@ export const backupTakeOverCommand: Command = {
         async (bucket) => {
           if (!context.has('force'))
             await checkOwnerIsGone(bucket, { ...options, note: (line) => output.note(line) });
-          return takeOverBucket(bucket, { ...options, isRestoring: false });
+          const newBucketId = context.has('force')
+            ? client.context.runtime.random.uuid()
+            : undefined;
+          return takeOverBucket(bucket, { ...options, isRestoring: false, newBucketId });
         },
       );
       const last = points.findLast(({ clusterId }) => clusterId !== cluster.clusterId);
@@ -174,7 +179,11 @@ async function runVerify(context: CommandContext): Promise<number> {
     onProgress: progressReporter(context, (bytes) => `Checked ${megabytes(bytes)}.`),
   };
   const { source, problems, advice } = await withBucket(context, sourceUrl(context), (bucket) =>
-    verifyBucket(bucket, options),
+    verifyBucket(bucket, options).catch((caught: unknown) => {
+      const { code, message } = HighwaterError.from(caught);
+      if (code !== 'CORRUPT_LOG') throw caught;
+      return { source: undefined, problems: [message], advice: undefined };
+    }),
   );
   const topics = source?.topics ?? [];
   const rows = topics.flatMap(({ name: topic, topicId, logs }) =>

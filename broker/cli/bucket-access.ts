@@ -35,15 +35,16 @@ export const atOption: CommandOption = {
   name: 'at',
   value: 'TIME',
   description:
-    'Use the last recovery point before this time, and nothing newer. Give an ISO 8601 time, an age such as -2h, or the number of a point.',
+    'Use the last recovery point before this time, and nothing newer. Give an ISO 8601 time (local unless it has a zone), an age such as -2h, or the number of a point.',
 };
 
 const progressIntervalMs = 5_000;
 const retryDelaysMs = [100, 1_000, 5_000, 15_000];
 const maxNamedTopics = 10;
 
-export function sourceUrl(context: CommandContext): string {
-  const url = context.option('from') ?? context.environment['HIGHWATER_REMOTE_STORAGE'];
+/** `fallback` applies unless the options or the environment name a bucket. */
+export function sourceUrl(context: CommandContext, fallback?: string): string {
+  const url = context.option('from') || context.environment['HIGHWATER_REMOTE_STORAGE'] || fallback;
   if (!url) throw new UsageError('--from is required, such as --from s3://bucket/prefix');
   return url;
 }
@@ -54,7 +55,7 @@ export function parsePointChoice(context: CommandContext): PointChoice | undefin
   if (/^\d{1,11}$/.test(text)) return { sequence: Number(text) };
   const position = parsePosition(text, commandClock(context).wall());
   if (typeof position === 'object' && 'timestamp' in position)
-    return { timeMs: position.timestamp };
+    return { timeMs: position.timestamp, isAge: text.startsWith('-') };
   throw new UsageError(
     `--at ${JSON.stringify(text)}: expected a time such as 2027-01-31T09:30:00Z, an age such as -2h, or the number of a recovery point`,
   );
@@ -160,6 +161,7 @@ export function printWarning({ output }: CommandContext, warning: string): void 
 export function warnOfTopicsWithoutRecords(
   context: CommandContext,
   names: readonly string[],
+  consequence = '',
 ): void {
   if (names.length === 0) return;
   const shown = names
@@ -170,7 +172,7 @@ export function warnOfTopicsWithoutRecords(
     names.length > maxNamedTopics ? ` and ${names.length - maxNamedTopics} more topics` : '';
   printWarning(
     context,
-    `the records of ${shown}${more} are not backed up, because remote.storage.enable is off`,
+    `the records of ${shown}${more} are not backed up, because remote.storage.enable is off${consequence}`,
   );
 }
 

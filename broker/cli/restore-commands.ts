@@ -18,6 +18,7 @@ import { readTopicSettings, topicSettings } from '../../proto/model/topic-settin
 import type { ArchivedLog } from '../backup/archived-log.ts';
 import type { BackupBucket } from '../backup/backup-bucket.ts';
 import { Restore, type RestoreOptions } from '../backup/restore.ts';
+import { unfinishedTopics } from '../backup/restore-choice.ts';
 import { isRebuilt, type TopicPlan } from '../backup/restore-plan.ts';
 import {
   atOption,
@@ -38,7 +39,11 @@ import {
 import { ClientRestoreTarget } from './restore-target.ts';
 
 const restoreOptions: readonly CommandOption[] = [
-  fromOption,
+  {
+    ...fromOption,
+    description:
+      "The bucket, as s3://bucket/prefix or file:///path (default $HIGHWATER_REMOTE_STORAGE, or the cluster's own).",
+  },
   atOption,
   {
     name: 'dry-run',
@@ -52,7 +57,12 @@ const restoreOptions: readonly CommandOption[] = [
   { name: 'force', description: 'Take the bucket over even from a cluster that is running.' },
   {
     name: 'progress-only',
-    description: 'Only move the groups and queues of existing topics back to the recovery point.',
+    description:
+      'Only move the groups and queues of existing topics back to the recovery point. Needs --at.',
+  },
+  {
+    name: 'restart',
+    description: 'Delete the topics of an unfinished restore, instead of resuming it.',
   },
   { name: 'accept-loss', description: 'Finish without whatever is listed as missing.' },
   {
@@ -97,16 +107,24 @@ export const clusterRestoreCommand: Command = {
 
 function runRestore(context: CommandContext): Promise<number> {
   const options = parseOptions(context);
-  return withBucket(context, sourceUrl(context), (bucket) =>
-    withClient(context, (client) => restoreFrom(bucket, client, context, options)),
-  );
+  return withClient(context, async (client) => {
+    const cluster = await client.admin.describeCluster({ signal: context.signal });
+    const own = context.has('from')
+      ? undefined
+      : await findOwnBucket(client, cluster).catch(() => undefined);
+    return withBucket(context, sourceUrl(context, own), (bucket) =>
+      restoreFrom(bucket, client, context, options),
+    );
+  });
 }
 
 function parseOptions(context: CommandContext): Omit<RestoreOptions, 'onProgress'> {
   const { output, signal } = context;
   if (context.has('force') && !context.has('take-over'))
     throw new UsageError('--force requires --take-over');
-  const unfit = ['as', 'take-over', 'config'].find((name) => context.has(name));
+  if (context.has('restart') && context.has('dry-run'))
+    throw new UsageError('--restart cannot be combined with --dry-run');
+  const unfit = ['as', 'take-over', 'config', 'restart'].find((name) => context.has(name));
   if (context.has('progress-only') && (unfit !== undefined || !context.has('at')))
     throw new UsageError(
       unfit === undefined
@@ -146,17 +164,19 @@ async function restoreFrom(
     throw new UsageError(
       `--take-over needs ${bucket.store.url} as the remote-storage of every broker, but they have ${own}`,
     );
-  const restore: Restore = await Restore.prepare(
-    bucket,
-    new ClientRestoreTarget(client, cluster, signal),
-    {
-      ...options,
-      onProgress: progressReporter(
-        context,
-        (bytes) => `Copied ${megabytes(bytes)} of ${megabytes(bytesToCopy(restore.plans))}.`,
-      ),
-    },
-  );
+  const target = new ClientRestoreTarget(client, cluster, signal);
+  if (context.has('restart'))
+    for (const { name } of unfinishedTopics(await target.listTopics(), options)) {
+      await client.admin.deleteTopic(name, { signal });
+      output.note(`Deleted the half-restored topic "${name}".`);
+    }
+  const restore: Restore = await Restore.prepare(bucket, target, {
+    ...options,
+    onProgress: progressReporter(
+      context,
+      (bytes) => `Copied ${megabytes(bytes)} of ${megabytes(bytesToCopy(restore.plans))}.`,
+    ),
+  });
   if (options.topic !== undefined) checkOnlyTopic(restore.plans[0]);
   printPlan(context, restore);
   for (const loss of restore.losses) options.miss(loss);
@@ -168,7 +188,7 @@ async function restoreFrom(
   }
   const losses = await restore.run().catch((error: unknown) => {
     output.note(
-      'The restore is incomplete, and its topics refuse writes. Run the command again to resume it.',
+      'The restore is incomplete, and any topics that it has created refuse writes. Run the command again to resume it.',
     );
     throw error;
   });
@@ -216,7 +236,8 @@ function printPlan(context: CommandContext, { source, plans }: Restore): void {
   output.print('');
   warnOfTopicsWithoutRecords(
     context,
-    plans.filter(({ action }) => action === 'create').map(({ name }) => name),
+    plans.filter(({ action }) => action === 'create').map(({ source }) => source.name),
+    ', so those topics are restored empty',
   );
   for (const plan of plans)
     for (const warning of warnings(plan, commandClock(context).wall()))
@@ -225,6 +246,15 @@ function printPlan(context: CommandContext, { source, plans }: Restore): void {
 
 function planRows(plan: TopicPlan): Row[] {
   const { name: topic, action, replicationFactor: replicas, source } = plan;
+  if (action === 'progress')
+    return [
+      {
+        topic,
+        action,
+        groups: new Set(plan.offsets.map(({ group }) => group)).size,
+        queues: new Set(plan.shares.map(({ queue }) => queue)).size,
+      },
+    ];
   if (action !== 'copy' && action !== 'take over')
     return [{ topic, action, ...(action === 'create' && { replicas }) }];
   const offsets = groupBy(plan.offsets, ({ partition }): number => partition);

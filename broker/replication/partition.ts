@@ -134,6 +134,7 @@ type ReadOnlyLog = Pick<
   | 'endOffset'
   | 'bytes'
   | 'history'
+  | 'cleanedTo'
   | 'unstoredBytes'
   | 'read'
   | 'borrow'

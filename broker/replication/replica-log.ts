@@ -143,6 +143,11 @@ export class ReplicaLog implements LogListener {
     return this.#log.bytes;
   }
 
+  /** The end of the records that this replica has compacted. */
+  get cleanedTo(): number {
+    return this.#log.cleanedTo;
+  }
+
   get unstoredBytes(): number {
     return this.#log.unstoredBytes;
   }

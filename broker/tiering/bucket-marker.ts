@@ -16,7 +16,7 @@ export async function requireMarker(store: ObjectStore, cluster: ClusterId): Pro
   if ((await store.get(key)) !== undefined) return;
   throw new HighwaterError(
     'REMOTE_STORAGE_UNAVAILABLE',
-    `${store.url} is not this cluster's bucket, because it lacks the object ${key}; give every broker the same remote-storage`,
+    `${store.url} is not this cluster's bucket, because it lacks the object ${key}; check that it is mounted, and that every broker has the same remote-storage`,
   );
 }
 

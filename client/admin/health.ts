@@ -8,6 +8,7 @@ import {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
+import { isRestoring } from '../../proto/model/restore.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateNodeId, validateOptions, withDurations } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
@@ -31,7 +32,7 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: a node is down or routed around, a disk is full, uploads or recovery points fail, or replicas are out of sync or share a machine.
+   * - `degraded`: a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, or a coordinator cannot load.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
@@ -100,6 +101,7 @@ export async function checkHealth(
     ...cluster.brokers.flatMap(degradationProblems),
     ...votes,
     ...backupFindings.problems,
+    ...restoreProblems(context),
   ];
   const notes = [
     ...quorum.repairs.map(describeRepair),
@@ -129,6 +131,17 @@ function describeRepair({ nodeId, replicas, state, reason }: RepairStatus): stri
   const subject = `${replicas} ${replicas === 1 ? 'replica' : 'replicas'} of broker ${nodeId}`;
   if (state === 'rebuilding') return `Rebuilding ${subject} on other brokers.`;
   return `${state === 'blocked' ? 'Cannot rebuild' : 'Not rebuilding'} ${subject}: ${reason}.`;
+}
+
+function restoreProblems({ metadata }: ClientContext): string[] {
+  const [first, ...others] = [...metadata.view.topicsById.values()].filter(({ config }) =>
+    isRestoring({ guardLock: config.get('guard.lock') }),
+  );
+  if (first === undefined) return [];
+  const more = others.length === 0 ? '' : ` and ${others.length} more`;
+  return [
+    `The restore of topic "${first.name}"${more} is unfinished, so writes are rejected. If it has stopped, run its command again.`,
+  ];
 }
 
 function emptyBrokerNotes({ brokers }: ClusterInfo): string[] {

@@ -115,14 +115,16 @@ function checkPeriodically(context: CommandContext, check: () => void): Disposab
   return { [Symbol.dispose]: () => timer.cancel() };
 }
 
-/** Prints the client's warnings, except about stalls, which the commands report themselves. */
+/** Prints the client's warnings, except about the stalls that the commands report themselves. */
 export function warningLogger({ output }: CommandContext): ClientLogger {
   const ignore = (): void => undefined;
   return {
     debug: ignore,
     info: ignore,
     warn({ code = '' }: { code?: string }, message) {
-      if (!/_(SEND|FETCH|REQUEST)_STALLED$/.test(code)) output.note(`warning: ${message}`);
+      const isUnreadable = /\[(CORRUPT_LOG|REMOTE_STORAGE_UNAVAILABLE)\]/.test(message);
+      if (isUnreadable || !/_(SEND|FETCH|REQUEST)_STALLED$/.test(code))
+        output.note(`warning: ${message}`);
     },
   };
 }

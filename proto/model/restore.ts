@@ -16,17 +16,22 @@ export function isRestoring({ guardLock }: Partial<Pick<TopicSettings, 'guardLoc
   return guardLock?.startsWith(guardPrefix) === true;
 }
 
-/** The `restored.from` of a topic: the ID of the original, and the recovery point. */
-export function restoreOrigin(source: TopicId, sequence: number): string {
-  return `${source}@${sequence}`;
-}
-
-export function parseRestoreOrigin(origin: string): {
+/** Where a restored topic came from. */
+export interface RestoreOrigin {
   readonly topicId: string;
   readonly sequence: number;
-} {
-  const [topicId = '', sequence] = origin.split('@');
-  return { topicId, sequence: Number(sequence) };
+  /** False if the records that were uploaded after the point are restored too. */
+  readonly isExact: boolean;
+}
+
+/** Formats the `restored.from` of a topic. */
+export function restoreOrigin({ topicId, sequence, isExact }: RestoreOrigin): string {
+  return `${topicId}@${sequence}${isExact ? '' : '+'}`;
+}
+
+export function parseRestoreOrigin(origin: string): RestoreOrigin {
+  const [topicId = '', point = ''] = origin.split('@');
+  return { topicId, sequence: Number.parseInt(point, 10), isExact: !point.endsWith('+') };
 }
 
 /** The batches in one RestoreRecords request. The leader appends them within one tick. */

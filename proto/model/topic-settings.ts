@@ -222,12 +222,12 @@ const appliedDefinitions = {
   'restored.from': {
     type: {
       kind: 'text',
-      pattern: /^([\w-]{1,64}@\d{1,15})?$/,
+      pattern: /^([\w-]{1,64}@\d{1,15}\+?)?$/,
       expected: 'TOPIC_ID@POINT, or empty',
     },
     default: '',
     description:
-      'Set by a restore to the ID of the original topic and the number of the recovery point, so that it can be resumed.',
+      'Set by a restore to the ID of the original topic and the number of the recovery point, so that it can be resumed. A + means that later records were restored too.',
   },
 } as const satisfies SettingTable;
 

@@ -20,6 +20,8 @@ export interface PointRequest {
   readonly timeoutMs: number;
   /** A topic whose records are stored even if something else delays the point. */
   readonly topicId?: TopicId | undefined;
+  /** False if an operator has asked. That point shares no page with earlier ones, and is kept longer. */
+  readonly isRoutine: boolean;
 }
 
 /** Without a bucket, the methods that need one fail with INVALID_CONFIG. */
@@ -71,6 +73,7 @@ export class BackupApi {
     const timeoutMs = Math.min(maxWaitMs, responseDeadline(context, clock) - clock.now());
     const { point, blocker } = await backups.requestPoint({
       waitedMs,
+      isRoutine: false,
       timeoutMs: Math.max(1, timeoutMs),
     });
     return { point, blocker: visibleBlocker(admission, context, blocker) };

@@ -15,8 +15,17 @@ import type { Catalog, PointEntry } from '../../../proto/model/recovery-point.ts
 
 /** Beyond this many, older points are spaced further apart. */
 const maxPoints = 1_000;
+/** How much closer together requested points may stay than the others. */
+const requestedWeight = 16;
+const minClockJumpMs = 600_000;
 /** Exceeds the elections that a lost cluster can have held since its last point, even with a quorum recovery. */
 const lockEpochJump = 2 * recoveryEpochJump;
+
+/** The reasons for a hold that a restore takes into account. */
+export const holdReasons = {
+  takeover: 'a takeover without a restore',
+  uncleanElection: 'an unclean election',
+} as const;
 
 export interface Publication {
   readonly entry: PointEntry;
@@ -40,11 +49,14 @@ export function emptyCatalog(bucketId: string, owner: ClusterId): Catalog {
 }
 
 /** Throws unless `cluster` may write to the bucket and delete from it. */
-export function checkOwner({ owner }: Catalog, cluster: ClusterId): void {
+export function checkOwner({ owner, points }: Catalog, cluster: ClusterId): void {
   if (owner === cluster) return;
+  const advice = points.some(({ clusterId }) => clusterId === cluster)
+    ? 'That cluster has taken it over from this one, whose data is probably out of date, so keep applications away'
+    : 'If that cluster is gone, run "highwater cluster restore --take-over", or "highwater backup take-over" to continue without its data. Otherwise give this cluster its own remote-storage';
   throw new HighwaterError(
     'INVALID_CONFIG',
-    `the bucket belongs to cluster ${owner}, so this cluster writes nothing to it. If that cluster is gone, run "highwater cluster restore --take-over", or "highwater backup take-over" to continue without its data. Otherwise give this cluster its own remote-storage`,
+    `the bucket belongs to cluster ${owner}, so this cluster writes nothing to it. ${advice}`,
   );
 }
 
@@ -61,20 +73,34 @@ export function publishPoint(catalog: Catalog, publication: Publication): Catalo
   checkOwner(catalog, entry.clusterId);
   if (entry.sequence !== nextSequence(catalog))
     throw new HighwaterError('NOT_LEADER', 'another broker has made a recovery point first');
-  const earlier = lossReason === undefined ? catalog : holdNewest(catalog, lossReason);
-  // Another broker's clock may have been ahead.
-  const completedAtMs = Math.max(
-    entry.completedAtMs,
-    (catalog.points.at(-1)?.completedAtMs ?? 0) + 1,
-  );
-  const expired = earlier.points.findLast((point) => point.completedAtMs <= cutoffMs);
+  const { points } = lossReason === undefined ? catalog : holdNewest(catalog, lossReason);
+  const earlier = undoClockJump(points, entry.completedAtMs);
+  // Another broker's clock may have been a little ahead, or this one may be behind.
+  const completedAtMs = Math.max(entry.completedAtMs, (earlier.at(-1)?.completedAtMs ?? 0) + 1);
+  const expired = earlier.findLast((point) => point.completedAtMs <= cutoffMs);
   const horizon = Math.max(catalog.horizon, expired?.sequence ?? 0);
   return withoutExpired({
     ...catalog,
     horizon,
     lockEpoch: Math.max(catalog.lockEpoch, lockEpoch),
-    points: thin([...earlier.points, { ...entry, completedAtMs }], horizon),
+    points: thin([...earlier, { ...entry, completedAtMs }], horizon),
   });
+}
+
+/**
+ * Dates points back to now if a clock jumped far ahead before them, and has returned. They would otherwise
+ * neither expire nor be found by their time. A clock that is behind leaves no such gap between two points.
+ */
+function undoClockJump(points: readonly PointEntry[], nowMs: number): readonly PointEntry[] {
+  const first = points.findIndex(({ completedAtMs }) => completedAtMs > nowMs);
+  const [before, after] = [points[first - 1], points[first]];
+  if (before === undefined || after?.sequence !== before.sequence + 1) return points;
+  if (after.completedAtMs - nowMs < minClockJumpMs) return points;
+  return points.map((point, index) =>
+    index < first
+      ? point
+      : { ...point, startedAtMs: before.startedAtMs, completedAtMs: nowMs + index - first },
+  );
 }
 
 /**
@@ -85,7 +111,7 @@ export function takeOver(catalog: Catalog, owner: ClusterId, isRestoring: boolea
   const isNewOwner = catalog.owner !== owner;
   const givesUpData = !isRestoring && (isNewOwner || catalog.isRestoring);
   return {
-    ...(givesUpData ? holdNewest(catalog, 'a takeover without a restore') : catalog),
+    ...(givesUpData ? holdNewest(catalog, holdReasons.takeover) : catalog),
     owner,
     isRestoring,
     ownerGeneration: catalog.ownerGeneration + (isNewOwner ? 1 : 0),
@@ -124,7 +150,7 @@ function withoutExpired(catalog: Catalog): Catalog {
   return { ...catalog, points };
 }
 
-/** Drops the point whose neighbors are closest for its age. Requested points go last. */
+/** Drops the point whose neighbors are closest for its age. */
 function thin(points: readonly PointEntry[], horizon: number): readonly PointEntry[] {
   if (points.filter(({ sequence }) => sequence >= horizon).length <= maxPoints) return points;
   const nowMs = points.at(-1)?.completedAtMs ?? 0;
@@ -134,7 +160,8 @@ function thin(points: readonly PointEntry[], horizon: number): readonly PointEnt
     const isKept = point.sequence <= horizon || point.holdReason !== undefined;
     if (before === undefined || after === undefined || isKept) continue;
     const gapMs = after.completedAtMs - before.completedAtMs;
-    const cost = gapMs / (nowMs - before.completedAtMs) + Number(point.isRequested);
+    const cost =
+      (gapMs / (nowMs - before.completedAtMs)) * (point.isRequested ? requestedWeight : 1);
     if (cost < cheapest.cost) cheapest = { index, cost };
   }
   return points.filter((_, index) => index !== cheapest.index);

@@ -10,6 +10,8 @@ export interface CopiedLog {
   readonly startOffset: number;
   readonly stableEnd: number;
   readonly bytes: number;
+  /** No tombstone from this offset on has been removed since the copy was last extended. */
+  readonly cleanedTo: number;
   readonly deleteRetentionMs: number;
   readonly backupRetentionMs: number;
 }
@@ -38,7 +40,8 @@ export function judgeCopy(
   if (!isSameHistory) return 'replace';
   const hasNewRecords = copy.endOffset < log.stableEnd;
   // If a tombstone came and went meanwhile, the copy would bring the deleted key back.
-  if (hasNewRecords && nowMs - currentAtMs >= log.deleteRetentionMs / 2) return 'replace';
+  const mayLackTombstone = hasNewRecords && log.cleanedTo > copy.endOffset;
+  if (mayLackTombstone && nowMs - currentAtMs >= log.deleteRetentionMs / 2) return 'replace';
   const isUnchanged =
     !hasNewRecords && copy.logBytes === log.bytes && copy.startOffset === log.startOffset;
   if (isUnchanged) return 'append';

@@ -12,6 +12,7 @@ import type { Manifest } from '../../../proto/model/manifest.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { LogRange, PointEntry, PointRoot } from '../../../proto/model/recovery-point.ts';
 import { isClaimed } from '../../tiering/core/manifest.ts';
+import { holdReasons } from './catalog.ts';
 
 /** A recovery point without its metadata and progress. */
 export interface Point {
@@ -106,7 +107,7 @@ export function findLoss(previous: Point, next: Omit<Point, 'entry'>): string | 
   if (spansQuorumRecovery(previous.root, next.root)) return 'a quorum recovery';
   const epochs = uncleanEpochs(previous);
   for (const [key, epoch] of uncleanEpochs(next))
-    if (epoch !== (epochs.get(key) ?? epoch)) return 'an unclean election';
+    if (epoch !== (epochs.get(key) ?? epoch)) return holdReasons.uncleanElection;
   return undefined;
 }
 

@@ -1064,6 +1064,11 @@ export class PartitionLog {
     return this.#files.loaded?.active.baseOffset ?? this.recoveryPoint.segmentBase;
   }
 
+  /** The end of the records that this replica has compacted. */
+  get cleanedTo(): number {
+    return this.#context.store.cleanerCheckpoint(this.key)?.cleanedTo ?? 0;
+  }
+
   /** True once `close` or `abandon` has been called. */
   get isClosed(): boolean {
     return this.#isClosed;

@@ -40,6 +40,7 @@ export class DirectoryStore implements ObjectStore {
   /** Keeps a slow disk from occupying the thread pool, which the logs need. */
   readonly #operations = new Semaphore(2);
   #isClosed = false;
+  #hasWritten = false;
 
   constructor(url: string, root: string) {
     this.url = url;
@@ -120,12 +121,16 @@ export class DirectoryStore implements ObjectStore {
       await unlink(staged).catch(ignoreMissing);
     }
     await syncFolder(dirname(path));
+    this.#hasWritten = true;
     return true;
   }
 
   /** Creates a folder and its parents durably. */
   async #makeFolder(path: string): Promise<void> {
     if ((await stat(path).catch(ignoreMissing)) !== undefined) return;
+    // Objects would otherwise land on the disk below an unmounted one.
+    if (path === this.#root && this.#hasWritten)
+      throw new Error('the directory is gone, or not mounted');
     await this.#makeFolder(dirname(path));
     // A closed store must not recreate a directory that its owner has removed.
     if (this.#isClosed) throw new Error('the store is closed');

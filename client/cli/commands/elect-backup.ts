@@ -31,7 +31,7 @@ export async function compareWithBackup(
   if (backup === undefined || point === undefined) return;
   if (topic === groupsTopic || topic === queuesTopic)
     output.note(
-      `Recovery point ${point} has the ${topic === groupsTopic ? 'group offsets' : 'queue progress'} from before the election, and is held after it. If some are lost, run "highwater cluster restore --progress-only --at ${point}".`,
+      `Recovery point ${point} has the ${topic === groupsTopic ? 'group offsets' : 'queue progress'} from before the election, and will be held. If some are lost, run "highwater cluster restore --progress-only --at ${point}".`,
     );
   for (const { partition, candidates, winner } of contested) {
     const ends = candidates
@@ -42,7 +42,7 @@ export async function compareWithBackup(
     if (saved === undefined || saved.endOffset <= end) continue;
     const remedy = saved.isTiered
       ? 'The winner continues after the records in the bucket, so those are not lost.'
-      : `Recovery point ${point} is held after the election. To get them back, run "highwater topic restore ${topic} --at ${point} --as ${topic}-restored".`;
+      : `Recovery point ${point} will be held. To get them back, run "highwater topic restore ${topic} --at ${point} --as ${topic}-restored".`;
     output.note(
       `The bucket has ${topic}/${partition} up to offset ${saved.endOffset}, but the winner only up to ${end}. ${remedy}`,
     );

@@ -197,10 +197,9 @@ describe('cluster restore', () => {
       await hw.producer().send({ topic, key: 'new', value: 'new' });
       expect(await readAll(hw, topic)).toEqual([...restoredRecords, '7 new']);
     }
-    expect(await run(restore)).toMatchObject({
-      code: 0,
-      output: expect.stringMatching(/orders .* done/) as unknown,
-    });
+    // Repeating it changes nothing.
+    const again = restore.includes('--take-over') ? /has already taken/ : /orders .* done/;
+    expect((await run(restore)).output).toMatch(again);
     await run('backup now');
     expect(await run('cluster health')).toMatchObject({
       code: 0,
@@ -299,8 +298,8 @@ describe('in a cluster that is in use', () => {
     ['cluster restore --from OWN --force', '--force requires --take-over'],
     ['cluster restore --from OWN --progress-only', '--progress-only requires --at'],
     ['backup hold 999', 'there is no recovery point 999'],
-    ['cluster restore', '--from is required'],
-    ['storage verify --from OWN/typo', 'nothing can be restored'],
+    ['storage verify', '--from is required'],
+    ['storage verify --from OWN/typo', 'has no recovery point; check the URL'],
   ])('%s fails with: %s', async (line, message) => {
     const { code, output } = await cluster.run(
       line.replace('OWN', `file://${bucket}`).replace('OTHER', `file://${original}`),
@@ -321,9 +320,7 @@ describe('in a cluster that is in use', () => {
       if (end === '1') await run('backup now');
     }
     await hw.admin.deleteTopic('stock');
-    expect((await run(`topic restore stock --from file://${bucket}`)).output).toContain(
-      'is complete',
-    );
+    expect((await run('topic restore stock')).output).toContain('is complete');
     expect(await readAll(hw, 'stock')).toEqual(['0 1', '1 2']);
   });
 
@@ -366,6 +363,18 @@ describe('in a cluster that is in use', () => {
     await writeFile(path, intact);
     expect(await run(`topic restore orders --as resumed ${from}`)).toMatchObject({ code: 0 });
     expect(await readAll(hw, 'resumed')).toEqual(restoredRecords);
+  });
+
+  it('--restart replaces a half-restored topic, and no other', async () => {
+    const { hw, run } = cluster;
+    const config = { 'guard.lock': restoreGuard(topicId(ordersId)), 'restored.from': 'x@999' };
+    await hw.admin.createTopic({ name: 'half', config });
+    await hw.admin.createTopic({ name: 'whole' });
+    expect((await run('topic restore orders --as half')).output).toContain('Add --restart');
+    expect(await run('topic restore orders --as half --restart')).toMatchObject({ code: 0 });
+    expect((await run('topic restore orders --as whole --restart')).output).toContain(
+      'already exists',
+    );
   });
 
   it('RestoreRecords accepts retries and large offsets, but no markers, gaps or finished topics', async () => {

@@ -120,7 +120,7 @@ export const backupMutants: readonly Mutant[] = [
     patches: [
       {
         file: policy,
-        find: 'hasNewRecords && nowMs - currentAtMs >= log.deleteRetentionMs / 2',
+        find: 'mayLackTombstone && nowMs - currentAtMs >= log.deleteRetentionMs / 2',
         replace: 'false',
       },
     ],
@@ -233,6 +233,12 @@ export const backupMutants: readonly Mutant[] = [
     name: 'backup/resume-from-newer-point',
     rule: 'S91',
     breaks: 'A resumed restore chooses its point anew.',
-    patches: [{ file: restore, find: 'if (entry) return entry;', replace: '' }],
+    patches: [
+      {
+        file: 'broker/backup/restore-choice.ts',
+        find: 'if (unfinished !== undefined) return resume(catalog, unfinished, options);',
+        replace: '',
+      },
+    ],
   },
 ];

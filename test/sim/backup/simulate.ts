@@ -190,7 +190,9 @@ async function restore(
       signal: interruption.signal,
     });
     world.time.clock.after(random.below(600), () => interruption.abort());
-    await attempt.run().catch(() => world.reach('restore resumed'));
+    if ((await attempt.run().catch(() => undefined)) !== undefined)
+      return attempt.source.point.entry;
+    world.reach('restore resumed');
   }
   const prepared = await prepareRestore(cluster, client, { at, isForced: random.below(4) > 0 });
   await prepared.run();

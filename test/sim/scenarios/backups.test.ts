@@ -58,6 +58,53 @@ describe('a restore', () => {
       for (const topic of ['orders', 'prices']) expect(await scene.read(topic)).toEqual(['good']);
     }));
 
+  it('by age is resumed from the same point, and shows in health until then', () =>
+    BackupScene.play(async (scene) => {
+      await scene.create({ orders: tiered });
+      await scene.send('orders', 'good');
+      const { completedAtMs: timeMs } = await scene.admin.backups.create();
+      await scene.send('orders', 'bad');
+      const { sequence } = await scene.admin.backups.create();
+      const copy = { takesOver: false, topic: 'orders', rename: 'copy' };
+      const onProgress = () => expect.fail('interrupted');
+      await expect(scene.restore({ ...copy, at: { timeMs }, onProgress })).rejects.toThrow(
+        'interrupted',
+      );
+      expect((await scene.admin.health()).problems.join()).toContain('"copy" is unfinished');
+      await expect(scene.restore({ ...copy, at: { sequence }, acceptsLoss: true })).rejects.toThrow(
+        '--restart',
+      );
+      await scene.restore({ ...copy, at: { timeMs: Infinity, isAge: true } });
+      expect(await scene.read('copy')).toEqual(['good']);
+    }));
+
+  it('of a topic uses the last point with its records, and fails without any', () =>
+    BackupScene.play(async (scene) => {
+      await scene.create({ orders: tiered, unsaved: {} });
+      await scene.send('orders', 'a');
+      await scene.admin.backups.create();
+      await scene.admin.alterTopic('orders', {
+        'remote.storage.enable': false,
+        'remote.log.delete.on.disable': true,
+      });
+      await scene.admin.backups.create();
+      await scene.restore({ takesOver: false, topic: 'orders', rename: 'copy' });
+      expect(await scene.read('copy')).toEqual(['a']);
+      await expect(
+        scene.restore({ takesOver: false, topic: 'unsaved', rename: 'empty' }),
+      ).rejects.toThrow('--accept-loss');
+    }));
+
+  it('does not go back to the former cluster once the new one has points', () =>
+    BackupScene.play(async (scene) => {
+      await scene.create({ orders: tiered });
+      await scene.admin.backups.create();
+      await scene.replaceCluster();
+      await scene.restore();
+      await scene.admin.deleteTopic('orders');
+      await expect(scene.restore()).rejects.toThrow('choose a point with --at');
+    }));
+
   it('is refused if an application has created one of its topics first', () =>
     BackupScene.play(async (scene) => {
       await scene.create({ accounts: compacted });
@@ -97,6 +144,20 @@ describe('a recovery point', () => {
         backup: { ageMs: expect.any(Number) as unknown },
       });
     }, shortRetention));
+
+  it('that waits does not hold up the copies of compacted topics', () =>
+    BackupScene.play(
+      async (scene) => {
+        await scene.create({ busy: tiered, prices: compacted });
+        await scene.client.producer().transaction(async (transaction) => {
+          await transaction.send({ topic: 'busy', value: 'open' });
+          await scene.world.sleep(1_000);
+          await scene.send('prices', 'newest price');
+          await scene.until('the price is copied', () => scene.bucketHas('newest price'));
+        });
+      },
+      { 'backup-interval-ms': '300' },
+    ));
 
   it('that is overdue degrades the cluster, even if only compacted topics wait', () =>
     BackupScene.play(async (scene) => {

@@ -187,6 +187,7 @@ export function expectEndsFollowOffsets(): Promise<void> {
     await scene.consume('billing', 'orders', 1);
     await scene.moveGroupsTo(2);
     await admin.backups.create();
+    await scene.world.sleep(1_000);
     // The point waits for this leader's first answer, and has that of the other.
     cluster.node(3)?.pause();
     const point = admin.backups.create();

@@ -61,7 +61,7 @@ export function prepareTakeover(
     return [record('producerIdsAllocated', { first: producerId(0), count: firstSafeId })];
   return rejected(
     'INVALID_REQUEST',
-    'this cluster has already issued producer IDs that may occur in the bucket, so new records could be mistaken for duplicates; restore into a new cluster before starting producers, or restore without --take-over',
+    'this cluster has already issued producer IDs that may occur in the bucket, so new records could be mistaken for duplicates; restore into a new cluster before starting producers, or run "highwater backup take-over" and restore without --take-over',
   );
 }
 

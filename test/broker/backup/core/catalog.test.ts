@@ -61,6 +61,22 @@ describe('publishPoint', () => {
     expect(publishAll(50, 40).points.map(({ completedAtMs }) => completedAtMs)).toEqual([50, 51]);
   });
 
+  it('dates points back once a clock that had jumped ahead has returned', () => {
+    const times = ({ points }: Catalog) => points.map(({ completedAtMs }) => completedAtMs);
+    expect(times(publishAll(10, 1e9, 1e9 + 10, 40))).toEqual([10, 40, 41, 42]);
+    expect(times(publishAll(1e9, 1e9 + 10, 40))).toEqual([1e9, 1e9 + 10, 1e9 + 11]);
+  });
+
+  it('keeps the old points through a flood of requested ones', () => {
+    let catalog = empty;
+    for (let count = 1; count <= 2_000; count++)
+      catalog = publish(catalog, count <= 1_000 ? 30_000 * count : 3e7 + 500 * (count - 1_000), {
+        retentionMs: Infinity,
+        isRequested: count > 1_000,
+      });
+    expect(sequences(catalog).filter((sequence) => sequence <= 1_000).length).toBeGreaterThan(25);
+  });
+
   it('holds the point before a loss until it is released', () => {
     const later = publish(
       publish(publish(publishAll(10), 20, { lossReason: 'a loss' }), 500),

@@ -297,6 +297,8 @@ export interface RequestPointRequest {
   readonly maxWaitMs: number;
   /** A topic whose records are stored even if something else delays the point. */
   readonly topicId?: TopicId | undefined;
+  /** Set for a deletion or a shutdown. Its point is an ordinary one, only earlier. */
+  readonly isRoutine: boolean;
 }
 
 export const RequestPointRequest = {
@@ -304,6 +306,7 @@ export const RequestPointRequest = {
     if (message.waitedMs !== 0) writeVarint64(writer.uint32(8), 'uint64', message.waitedMs);
     if (message.maxWaitMs !== 0) writer.uint32(16).uint32(message.maxWaitMs);
     if (message.topicId !== undefined) writer.uint32(26).string(message.topicId);
+    if (message.isRoutine) writer.uint32(32).bool(message.isRoutine);
     return writer;
   },
   encode(message: RequestPointRequest): readonly Uint8Array[] {
@@ -313,17 +316,19 @@ export const RequestPointRequest = {
     let waitedMs_: number = 0;
     let maxWaitMs_: number = 0;
     let topicId_: TopicId | undefined = undefined;
+    let isRoutine_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: waitedMs_ = readVarint64(reader, 'uint64', 'waited_ms'); break;
         case 16: maxWaitMs_ = reader.uint32(); break;
         case 26: topicId_ = countValue(applyBrand(makeTopicId, reader.string(), 'topic_id')); break;
+        case 32: isRoutine_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { waitedMs: waitedMs_, maxWaitMs: maxWaitMs_, topicId: topicId_ };
+    return { waitedMs: waitedMs_, maxWaitMs: maxWaitMs_, topicId: topicId_, isRoutine: isRoutine_ };
   },
   decode(bytes: Uint8Array): RequestPointRequest {
     return decodeMessage('RequestPointRequest', bytes, (reader) => RequestPointRequest.read(reader, reader.len));
