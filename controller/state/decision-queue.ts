@@ -21,6 +21,7 @@ import { type Revision, revision } from '../../proto/model/offset.ts';
 import { beginActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { withIsrChanges } from '../events/core/isr-changes.ts';
 import type { Decided, EventDraft, Outcome, Rejection } from './core/decision.ts';
 
 /** The replicated metadata log, as the queue needs it. */
@@ -208,10 +209,11 @@ class Batch {
       this.#rejected.push({ request, outcome });
       return;
     }
+    const before = this.#image;
     if (outcome.records.length > 0 && !this.#applyRecords(request, outcome.records)) return;
     this.#decided.push({ request, outcome });
     // Avoid `push(...events)`, which can exceed the argument limit.
-    for (const event of outcome.events) this.events.push(event);
+    for (const event of withIsrChanges(before, outcome)) this.events.push(event);
   }
 
   /**
