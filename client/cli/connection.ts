@@ -10,6 +10,7 @@ import type { CredentialOptions } from '../connection/credentials.ts';
 import { isHostPort } from '../validation.ts';
 import { parseInteger } from './arguments.ts';
 import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';
+import { defaultBrokers } from './default-brokers.ts';
 import { applyProfile } from './profiles.ts';
 import { reportOutages, warningLogger } from './progress.ts';
 import { readSecret } from './stdin.ts';
@@ -26,7 +27,8 @@ export const clusterOptions: readonly CommandOption[] = [
     name: 'brokers',
     short: 'b',
     value: 'HOST:PORT,…',
-    description: 'Bootstrap brokers (default $HIGHWATER_BROKERS or 127.0.0.1:9092).',
+    description:
+      'Bootstrap brokers (default $HIGHWATER_BROKERS, or 127.0.0.1 on port 9092, 9095 or 9098).',
   },
   {
     name: 'user',
@@ -87,7 +89,7 @@ export function hasBrokers(context: CommandContext): boolean {
 export async function connectOptions(context: CommandContext): Promise<CliConnectOptions> {
   const environment = applyProfile(context);
   const brokers = parseBrokers(
-    context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? '127.0.0.1:9092',
+    context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? defaultBrokers.join(),
   );
   const tls = loadTls({ ...context, environment });
   const timeout = toBaseUnit(context.option('timeout') ?? '5s', 'ms', '--timeout');
@@ -109,8 +111,9 @@ export async function withClient<Result>(
   const { tls, ...plain } = await connectOptions(context);
   const options = { ...plain, signal: context.signal };
   const real = { ...options, logger: warningLogger(context), ...(tls && { tls }) };
+  const bootstrapsInOrder = !hasBrokers(context);
   const client = await (context.runtime === undefined
-    ? openClient(await createClientRuntime(real), real, requirements)
+    ? openClient({ ...(await createClientRuntime(real)), bootstrapsInOrder }, real, requirements)
     : openClient(context.runtime, options, requirements));
   const clock = commandClock(context);
   const quorumCheck = clock.after(

@@ -61,10 +61,10 @@ export class MetadataWatcher {
 
   constructor(options: MetadataWatcherOptions) {
     this.#options = options;
-    const { random } = options.runtime;
+    const { random, bootstrapsInOrder } = options.runtime;
     this.#rotation = new BrokerRotation(
       options.brokers,
-      random.below(Math.max(1, options.brokers.length)),
+      bootstrapsInOrder ? 0 : random.below(Math.max(1, options.brokers.length)),
     );
     this.#connect();
   }

@@ -62,6 +62,7 @@ export const topicCreateCommand: Command = {
         'Replicas of one partition, preferred leader first, such as 1,2,3. Repeat for each partition.',
       repeated: true,
     },
+    { name: 'if-not-exists', description: 'Succeed without changes if the topic exists.' },
     { name: 'validate-only', description: 'Validate the request without creating the topic.' },
     ...clusterOptions,
   ],
@@ -83,6 +84,7 @@ export const topicCreateCommand: Command = {
       ...(partitions === undefined ? {} : { partitions }),
       config: Object.fromEntries(parseSettings(context, acceptedTopicSettings)),
       validateOnly: context.has('validate-only'),
+      ifNotExists: context.has('if-not-exists'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
       ...(assignment.length === 0 ? {} : { assignment }),
     };
@@ -97,6 +99,8 @@ export const topicCreateCommand: Command = {
           topic: name,
           created: false,
         });
+      else if (topic.ifNotExists)
+        context.output.result(`Topic "${name}" exists.`, { topic: name, topicId });
       else
         context.output.result(
           `Created topic "${name}"${count === undefined ? '' : ` with ${plural(count, 'partition')}`}.`,
