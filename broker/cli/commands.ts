@@ -7,7 +7,11 @@ export const commands: readonly LazyCommand[] = [
   {
     name: 'dev',
     summary: 'Run a local cluster with its web console.',
-    load: async () => (await import('../testing/dev/dev-command.ts')).devCommand,
+    async load() {
+      const { createDevCommand } = await import('../testing/dev/dev-command.ts');
+      const { LessonRunner } = await import('../demo/lesson-runner.ts');
+      return createDevCommand(new LessonRunner());
+    },
   },
   {
     name: 'demo',

@@ -23,8 +23,10 @@ export async function listQueues(
   limits: RequestOptions,
 ): Promise<QueuesResponse> {
   const filter = fields.text('filter').toLowerCase();
-  const matches = (await admin.listQueues(limits)).filter(({ name }) =>
-    name.toLowerCase().includes(filter),
+  const topic = fields.text('topic');
+  const matches = (await admin.listQueues(limits)).filter(
+    ({ name, settings }) =>
+      name.toLowerCase().includes(filter) && (topic === '' || settings.topics.includes(topic)),
   );
   const rows = new Map<string, QueueRow>(
     matches.slice(0, maxQueues).map(({ name }) => [name, { name }]),

@@ -3,13 +3,7 @@
  * value and `{record}` for a count, such as "no records" or "1 record".
  */
 
-export interface Claim {
-  /** What is being checked, as shown to the user. */
-  readonly claim: string;
-  readonly expected: string;
-  readonly observed: string;
-  readonly holds: boolean;
-}
+import type { Claim } from '../../proto/console/lessons.ts';
 
 export class Claims {
   readonly #claims: Claim[] = [];
@@ -66,10 +60,6 @@ function fillIn(sentence: string, value: string): string {
     if (noun === '') return value;
     return `${value === '0' ? 'no' : value} ${noun}${value === '1' ? '' : 's'}`;
   });
-}
-
-export function explainFailure({ observed, expected }: Claim): string {
-  return `This check failed: the result was ${observed} (expected ${expected}).`;
 }
 
 export type ClaimValue = string | number | bigint | boolean | readonly ClaimValue[];

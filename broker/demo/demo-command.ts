@@ -7,8 +7,10 @@ import {
   UsageError,
 } from '../../client/cli/command.ts';
 import { toJson } from '../../client/cli/output.ts';
-import { type LazyLesson, type LessonOutcome, playLesson } from './lesson.ts';
-import { lessons } from './lesson-table.ts';
+import { type Choices, formatChoices } from '../../proto/console/lessons.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import { type FinishedRun, type LazyLesson, playLesson } from './lesson.ts';
+import { findLesson, lessons, resolveChoices } from './lesson-table.ts';
 import { reportPage } from './report.ts';
 import { detectStyle } from './story.ts';
 
@@ -18,9 +20,16 @@ export const demoCommand: Command = {
   positionals: ['[lesson]'],
   options: [
     {
+      name: 'with',
+      value: 'NAME=VALUE,…',
+      description:
+        "Change one of the lesson's choices. Several values are run in turn and compared. Repeatable.",
+      repeated: true,
+    },
+    {
       name: 'record',
       value: 'FILE',
-      description: 'Write an HTML report with plots and the timeline.',
+      description: 'Write an HTML file in which to replay the lesson step by step.',
     },
     {
       name: 'times',
@@ -29,84 +38,150 @@ export const demoCommand: Command = {
       default: '1',
     },
     { name: 'stay', description: 'Keep the cluster running after the verdict, until Ctrl-C.' },
+    {
+      name: 'facts',
+      description: 'Print what is recorded as lines of JSON, instead of the narration.',
+    },
   ],
   examples: [
     'highwater demo',
     'highwater demo failover',
     'highwater demo isr --record isr.html',
+    'highwater demo failover --with failure=crash,freeze --record failover.html',
     'highwater demo all --times 20',
   ],
   async run(context) {
     const [name] = context.positionals;
     if (name === undefined) return list(context);
-    const chosen = name === all ? lessons : lessons.filter((lesson) => lesson.name === name);
-    if (chosen.length === 0)
-      throw new UsageError(
-        `unknown lesson ${JSON.stringify(name)}; expected one of ${lessons.map((lesson) => lesson.name).join(', ')}, all`,
-      );
-    return playAll(context, chosen, parseTimes(context));
+    return playAll(context, planRuns(context, name), parseTimes(context));
   },
 };
 
 function list({ output }: CommandContext): number {
   output.rows(
-    ['lesson', 'claim'],
-    lessons.map(({ name, summary }) => ({ lesson: name, claim: summary })),
+    ['lesson', 'claim', 'choices'],
+    lessons.map(({ name, summary, choices = [] }) => ({
+      lesson: name,
+      claim: summary,
+      choices: choices.map((choice) => choice.name).join(', '),
+    })),
   );
   output.print('');
   output.print('Run one with "highwater demo <lesson>", or all with "highwater demo all".');
   return exitCodes.ok;
 }
 
+/** A lesson with one set of choices, and the runs that it has had. */
+interface Variant {
+  readonly lesson: LazyLesson;
+  readonly choices: Choices;
+  /** Only the latest run keeps its facts. */
+  latest?: FinishedRun;
+  passed: number;
+  slowestMs: number;
+}
+
+/** Returns a variant for every combination of the values in `--with`. */
+function planRuns(context: CommandContext, name: string): Variant[] {
+  let combinations: Choices[] = [{}];
+  for (const text of context.options('with')) {
+    const [, choice, values] = /^([^=]+)=(.+)$/.exec(text) ?? [];
+    if (choice === undefined || values === undefined)
+      throw new UsageError(`--with ${text}: expected NAME=VALUE, such as acks=leader`);
+    if (name === all) throw new UsageError('--with requires a single lesson');
+    if (combinations.some((known) => Object.hasOwn(known, choice)))
+      throw new UsageError(
+        `--with ${text}: ${choice} is given twice; separate its values with commas`,
+      );
+    combinations = combinations.flatMap((known) =>
+      [...new Set(values.split(','))].map((value) => ({ ...known, [choice]: value })),
+    );
+  }
+  try {
+    return (name === all ? lessons : [findLesson(name)]).flatMap((lesson) =>
+      combinations.map((wanted) => ({
+        lesson,
+        choices: resolveChoices(lesson, wanted),
+        passed: 0,
+        slowestMs: 0,
+      })),
+    );
+  } catch (caught) {
+    throw new UsageError(HighwaterError.from(caught).message);
+  }
+}
+
 async function playAll(
   context: CommandContext,
-  chosen: readonly LazyLesson[],
+  variants: readonly Variant[],
   times: number,
 ): Promise<number> {
-  const isSingleRun = chosen.length === 1 && times === 1;
-  for (const name of ['record', 'stay'])
-    if (context.has(name) && !isSingleRun)
+  const isOneLesson = new Set(variants.map(({ lesson }) => lesson)).size === 1 && times === 1;
+  const isSingleRun = variants.length === 1 && times === 1;
+  for (const [name, isAllowed] of Object.entries({
+    record: isOneLesson,
+    stay: isSingleRun,
+    facts: isSingleRun,
+  }))
+    if (context.has(name) && !isAllowed)
       throw new UsageError(`--${name} requires a single run of a single lesson`);
   const record = context.option('record');
   // Fail on an unwritable report path before running the lesson.
   if (record !== undefined) closeSync(openSync(record, 'a'));
-  const tally = new Map(chosen.map(({ name }) => [name, { passed: 0, slowestMs: 0 }]));
   for (let round = 0; round < times; round++) {
-    for (const lazy of chosen) {
+    for (const variant of variants) {
       if (context.signal.aborted) return exitCodes.interrupted;
-      const outcome = await playOne(context, lazy);
-      const entry = tally.get(lazy.name);
-      if (entry === undefined) continue;
-      entry.passed += outcome.holds ? 1 : 0;
-      entry.slowestMs = Math.max(entry.slowestMs, outcome.elapsedMs);
+      await playOne(context, variant, () => {
+        if (record !== undefined && variant === variants.at(-1))
+          writeReport(context, record, variants);
+      });
     }
   }
-  if (!isSingleRun) printSummary(context, tally, times);
-  const allPassed = [...tally.values()].every(({ passed }) => passed === times);
-  return allPassed ? exitCodes.ok : exitCodes.checkFailed;
+  if (!isSingleRun) printSummary(context, variants, times);
+  return variants.every(({ passed }) => passed === times) ? exitCodes.ok : exitCodes.checkFailed;
 }
 
-async function playOne(context: CommandContext, lazy: LazyLesson): Promise<LessonOutcome> {
+async function playOne(
+  context: CommandContext,
+  variant: Variant,
+  onVerdict: () => void,
+): Promise<void> {
   const { output, environment, signal } = context;
-  const outcome = await playLesson(lazy, {
-    print: (line) => output.print(line),
+  const { lesson, choices } = variant;
+  const printsFacts = context.has('facts');
+  const { verdict } = await playLesson(lesson, {
+    choices,
+    print: (line) => {
+      if (!printsFacts) output.print(line);
+    },
+    onFact: (fact) => {
+      if (printsFacts) void output.write(`${JSON.stringify(fact)}\n`);
+    },
     style: detectStyle(output, environment),
     environment,
     signal,
-    onVerdict: async (result) => {
-      const record = context.option('record');
-      if (record !== undefined) {
-        writeFileSync(record, reportPage(result));
-        output.print(`Wrote the report to ${record}`);
-      }
+    onVerdict: async (run) => {
+      variant.latest = run;
+      onVerdict();
       if (context.has('stay')) await waitForInterrupt(context);
     },
   });
-  if (output.isJson) {
-    const { lesson, holds, elapsedMs, claims } = outcome;
-    await output.write(`${toJson({ lesson, holds, elapsedMs, claims })}\n`);
-  }
-  return outcome;
+  const { outcome, claims, atMs: elapsedMs } = verdict;
+  const holds = outcome === 'holds';
+  variant.passed += holds ? 1 : 0;
+  variant.slowestMs = Math.max(variant.slowestMs, elapsedMs);
+  if (output.isJson && !printsFacts)
+    await output.write(
+      `${toJson({ lesson: lesson.name, choices, holds, outcome, elapsedMs, claims })}\n`,
+    );
+}
+
+function writeReport({ output }: CommandContext, path: string, variants: readonly Variant[]): void {
+  const [first] = variants;
+  if (first === undefined) return;
+  const runs = variants.map(({ choices, latest }) => ({ choices, facts: latest?.facts ?? [] }));
+  writeFileSync(path, reportPage({ lesson: first.lesson, runs }));
+  output.print(`Wrote the replay to ${path}`);
 }
 
 async function waitForInterrupt({ output, signal }: CommandContext): Promise<void> {
@@ -116,21 +191,30 @@ async function waitForInterrupt({ output, signal }: CommandContext): Promise<voi
     await new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
 }
 
+/** Runs of one lesson are also compared by their figures. */
 function printSummary(
   { output }: CommandContext,
-  tally: ReadonlyMap<string, { readonly passed: number; readonly slowestMs: number }>,
+  variants: readonly Variant[],
   times: number,
 ): void {
   if (output.isJson) return;
-  output.print('');
-  output.rows(
-    ['lesson', 'passed', 'slowest'],
-    [...tally].map(([lesson, { passed, slowestMs }]) => ({
-      lesson,
+  const isComparison =
+    variants.every(({ lesson }) => lesson === variants[0]?.lesson) && times === 1;
+  const rows = variants.map(
+    ({ lesson, choices, latest, passed, slowestMs }): Record<string, string> => ({
+      lesson: `${lesson.name} ${formatChoices(choices)}`.trim(),
       passed: `${passed} of ${times}`,
-      slowest: `${(slowestMs / 1_000).toFixed(1)} s`,
-    })),
+      ...(isComparison
+        ? Object.fromEntries(
+            (latest?.facts ?? []).flatMap((fact) =>
+              fact.kind === 'figure' ? [[fact.name.toLowerCase(), fact.value] as const] : [],
+            ),
+          )
+        : { slowest: `${(slowestMs / 1_000).toFixed(1)} s` }),
+    }),
   );
+  output.print('');
+  output.rows([...new Set(rows.flatMap((row) => Object.keys(row)))], rows);
 }
 
 function parseTimes(context: CommandContext): number {

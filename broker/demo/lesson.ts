@@ -1,7 +1,14 @@
 /** A lesson is a narrated failure scenario whose claims are checked against a real cluster. */
-
+import { sharedNow } from '../../client/cli/load/open-loop.ts';
+import type {
+  Choices,
+  Fact,
+  LessonInfo,
+  RecordedRun,
+  Verdict,
+} from '../../proto/console/lessons.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Claim, Claims } from './claims.ts';
+import { Claims } from './claims.ts';
 import { Recording } from './recording.ts';
 import { Stage } from './stage.ts';
 import { Story, type TerminalStyle } from './story.ts';
@@ -13,62 +20,66 @@ export interface Lesson {
   play(stage: Stage): Promise<void>;
 }
 
-export interface LazyLesson {
-  readonly name: string;
-  /** The claim in one sentence. */
-  readonly summary: string;
+export interface LazyLesson extends LessonInfo {
   load(): Promise<Lesson>;
 }
 
-export interface LessonOutcome {
-  readonly lesson: string;
-  readonly summary: string;
-  readonly holds: boolean;
-  readonly elapsedMs: number;
-  readonly claims: readonly Claim[];
-  readonly recording: Recording;
+export interface FinishedRun extends RecordedRun {
+  readonly verdict: Verdict;
 }
 
 export interface PlayOptions {
+  readonly choices: Choices;
   /** Prints a line of the story. */
   readonly print: (line: string) => void;
   readonly style: TerminalStyle;
   readonly environment: NodeJS.ProcessEnv;
   /** Cancels the lesson. */
   readonly signal: AbortSignal;
+  readonly onFact?: (fact: Fact) => void;
   /** Called after the verdict, while the cluster is still running. */
-  readonly onVerdict?: (outcome: LessonOutcome) => Promise<void>;
+  readonly onVerdict?: (run: FinishedRun) => Promise<void>;
 }
 
 /** A lesson that takes longer than this is assumed to hang. */
 const lessonTimeoutMs = 120_000;
 
 /** Runs a lesson, prints its verdict and closes everything that it opened. */
-export async function playLesson(lazy: LazyLesson, options: PlayOptions): Promise<LessonOutcome> {
-  const { print, style, environment, signal } = options;
-  const { name, summary } = lazy;
+export async function playLesson(lazy: LazyLesson, options: PlayOptions): Promise<FinishedRun> {
+  const { choices, print, style, environment, signal } = options;
   const lesson = await lazy.load();
-  const recording = new Recording(() => performance.now());
+  const recording = new Recording(sharedNow, options.onFact);
   const story = new Story(recording, print, style);
   const claims = new Claims();
   const finished = new AbortController();
-  await using stage = new Stage({ story, claims, recording, environment });
-  story.step(`${name}: ${summary}`);
+  await using stage = new Stage({ story, claims, recording, choices, environment });
+  story.title(lazy, choices);
+  let ending: Pick<Verdict, 'outcome' | 'text'>;
   try {
-    await Promise.race([lesson.play(stage), rejectOnAbortOrTimeout(signal, finished.signal)]);
+    const played = lesson.play(stage).then(() => stage.summarize());
+    await Promise.race([played, rejectOnAbortOrTimeout(signal, finished.signal)]);
+    ending = claims.hold
+      ? { outcome: 'holds', text: lesson.takeaway }
+      : { outcome: 'fails', text: '' };
   } catch (caught) {
     if (signal.aborted) throw caught;
-    const { code, message } = HighwaterError.from(caught);
-    claims.equals('The lesson ran to completion.', `${code}: ${message}`, 'no error');
+    ending = describeFailure(HighwaterError.from(caught));
   } finally {
     finished.abort();
   }
-  const { elapsedMs } = recording;
-  story.verdict(claims, lesson.takeaway);
-  const { hold: holds, all } = claims;
-  const outcome = { lesson: name, summary, holds, elapsedMs, claims: all, recording };
-  await options.onVerdict?.(outcome);
-  return outcome;
+  const verdict = story.verdict({ ...ending, claims: [...claims.all] });
+  const run = { choices, facts: recording.facts, verdict };
+  await options.onVerdict?.(run);
+  return run;
+}
+
+/** A lesson that could not finish says nothing about its claim, whatever the reason. */
+function describeFailure({ code, message }: HighwaterError): Pick<Verdict, 'outcome' | 'text'> {
+  if (code !== 'DEADLINE_EXCEEDED') return { outcome: 'error', text: `${message} (${code})` };
+  // What follows the first clause is state for debugging.
+  const [clause = ''] = message.split(/[;\n]/);
+  const text = `${clause.charAt(0).toUpperCase()}${clause.slice(1)}. A busy machine can cause this; run the lesson again.`;
+  return { outcome: 'timed-out', text };
 }
 
 /** Rejects on cancellation or timeout. Aborting `finished` disarms both. */
@@ -77,7 +88,7 @@ function rejectOnAbortOrTimeout(signal: AbortSignal, finished: AbortSignal): Pro
     const onAbort = (): void => reject(new HighwaterError('CANCELLED', 'the lesson was stopped'));
     const timeoutError = new HighwaterError(
       'DEADLINE_EXCEEDED',
-      `the lesson timed out after ${lessonTimeoutMs} ms`,
+      `the lesson was still running after ${lessonTimeoutMs / 1_000} s`,
     );
     const timer = setTimeout(() => reject(timeoutError), lessonTimeoutMs);
     finished.addEventListener('abort', () => {

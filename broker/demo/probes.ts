@@ -9,7 +9,6 @@ import { readReplica, until } from '../testing/cluster-view.ts';
 import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
 import type { Claims } from './claims.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
-import type { Recording } from './recording.ts';
 
 export interface ProbeOptions {
   readonly acks: Acks;
@@ -22,6 +21,8 @@ export interface ProbeOptions {
 export interface ProbeResult {
   /** `acknowledged`, or the error code and outcome, such as `LEASE_LOST, not-written`. */
   readonly text: string;
+  /** The same for narration, such as `is refused with LEASE_LOST, and not written`. */
+  readonly phrase: string;
   readonly receipt: Receipt | undefined;
   readonly latencyMs: number;
 }
@@ -30,11 +31,10 @@ const prefix = 'probe ';
 
 export class Probes {
   readonly history = new History();
-  readonly #recording: Recording | undefined;
+  readonly #cluster: LessonCluster;
 
-  /** Failed writes are marked on the plots of `recording`. */
-  constructor(recording?: Recording) {
-    this.#recording = recording;
+  constructor(cluster: LessonCluster) {
+    this.#cluster = cluster;
   }
 
   /** Sends one record and waits for its outcome. */
@@ -51,23 +51,29 @@ export class Probes {
       closeTimeoutMs: 1,
     });
     const startMs = performance.now();
-    const result = (text: string, receipt?: Receipt): ProbeResult => ({
+    const result = (text: string, phrase: string, receipt?: Receipt): ProbeResult => ({
       text,
+      phrase,
       receipt,
       latencyMs: performance.now() - startMs,
     });
     try {
-      const receipt = await producer.send({ ...target, value: prefix + value });
+      const receipt = await this.#cluster.send(
+        producer,
+        { ...target, value: prefix + value },
+        acks,
+      );
       this.history.acknowledged(value, receipt.offset);
-      return result('acknowledged', receipt);
+      return result('acknowledged', 'is acknowledged', receipt);
     } catch (caught) {
       const { code, outcome, details } = HighwaterError.from(caught);
       this.history.failed(value, outcome);
-      this.#recording?.mark(
-        'refusal',
-        `acks=${acks} write ${outcome === 'not-written' ? 'refused' : 'timed out'}`,
-      );
-      return result(`${details['lastCode'] ?? code}, ${outcome}`);
+      const cause = details['lastCode'] ?? code;
+      const phrase =
+        outcome === 'not-written'
+          ? `is refused with ${cause}, and not written`
+          : 'is never acknowledged, so the producer cannot know whether it was written';
+      return result(`${cause}, ${outcome}`, phrase);
     } finally {
       await producer.close();
     }
@@ -122,16 +128,17 @@ export async function verifyReplicas(
 async function verifyReplica(
   { client, target }: LessonCluster,
   node: number,
-  { load = new History(), probes = new Probes() }: WriteOutcomes,
+  { load = new History(), probes }: WriteOutcomes,
 ): Promise<[Verdict, Verdict]> {
+  const probed = probes?.history ?? new History();
   const read = (): Promise<FoundRecord[]> => readReplica(client, target, node);
   const isComplete = (found: readonly FoundRecord[]): boolean => {
     const parts = Probes.split(found);
-    const missing = load.missing(parts.load).length + probes.history.missing(parts.probes).length;
+    const missing = load.missing(parts.load).length + probed.missing(parts.probes).length;
     return missing === 0;
   };
   // Records acknowledged at a level below `all` only become readable once the whole ISR has them.
   const found = await until(read, isComplete, `node ${node} has everything`, catchUpMs).catch(read);
   const parts = Probes.split(found);
-  return [load.check(parts.load), probes.history.check(parts.probes)];
+  return [load.check(parts.load), probed.check(parts.probes)];
 }

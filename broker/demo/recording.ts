@@ -1,90 +1,96 @@
-/** The timeline and measurements of a lesson, from which its HTML report is built. */
+/** Collects the facts of one run of a lesson, from which its replay and its report are drawn. */
+import type { Bars, Fact, FactOf } from '../../proto/console/lessons.ts';
 
-export type TimelineEntryKind = 'chapter' | 'step' | 'explanation' | 'observation' | 'event';
-
-export interface TimelineEntry {
-  /** Since the lesson began. */
-  readonly atMs: number;
-  readonly kind: TimelineEntryKind;
-  readonly text: string;
-}
-
-/** Time series. With the shape `steps`, each value holds until the next one. */
-export interface LinePlot {
-  readonly kind: 'lines';
-  readonly title: string;
-  readonly unit: string;
-  readonly shape: 'line' | 'steps';
-  readonly series: Map<string, [ms: number, value: number][]>;
-}
-
-export interface BarPlot {
-  readonly kind: 'bars';
-  readonly title: string;
-  readonly unit: string;
-  readonly bars: readonly { readonly label: string; readonly value: number }[];
-}
-
-export type Plot = LinePlot | BarPlot;
-
-/** A moment that is marked on every time-series plot. */
-export interface PlotMark {
-  readonly atMs: number;
-  readonly kind: 'fault' | 'election' | 'refusal';
-  readonly label: string;
-}
-
-/** A series that grows beyond this is thinned out by dropping every second point. */
-const maxPoints = 4_000;
-/** Later timeline entries are dropped. */
-const maxEntries = 5_000;
+/** Of the samples of one state within this time, only the last is kept. */
+const sampleWindowMs = 40;
+/** Bounds the memory of a lesson that hangs. Only the verdict is recorded beyond it. */
+const maxFacts = 100_000;
 
 export class Recording {
-  readonly timeline: TimelineEntry[] = [];
-  readonly plots: Plot[] = [];
-  readonly marks: PlotMark[] = [];
+  readonly #facts: Fact[] = [];
+  readonly #pendingSamples = new Map<string, Fact>();
   readonly #now: () => number;
   readonly #startMs: number;
+  readonly #onFact: (fact: Fact) => void;
+  /** The time of the last kept sample of each state. */
+  readonly #sampledMs = new Map<string, number>();
+  #keptMs = -Infinity;
+  #flushTimer: NodeJS.Timeout | undefined;
 
   /** `now` is a monotonic clock in milliseconds. */
-  constructor(now: () => number) {
+  constructor(now: () => number, onFact: (fact: Fact) => void = () => undefined) {
     this.#now = now;
     this.#startMs = now();
+    this.#onFact = onFact;
+  }
+
+  get facts(): readonly Fact[] {
+    return this.#facts;
   }
 
   /** Since the lesson began. */
   get elapsedMs(): number {
-    return this.#now() - this.#startMs;
+    return this.elapsedAt(this.#now());
   }
 
-  add(kind: TimelineEntryKind, text: string): TimelineEntry {
-    const entry = { atMs: this.elapsedMs, kind, text };
-    if (this.timeline.length < maxEntries) this.timeline.push(entry);
-    return entry;
+  /** Converts a time on the recording's clock, to a precision of a microsecond. */
+  elapsedAt(timeMs: number): number {
+    return Math.round((timeMs - this.#startMs) * 1_000) / 1_000;
   }
 
-  mark(kind: PlotMark['kind'], label: string, atMs = this.elapsedMs): void {
-    if (this.marks.length < maxEntries) this.marks.push({ atMs, kind, label });
+  find<Kind extends Fact['kind']>(kind: Kind): FactOf<Kind>[] {
+    return this.#facts.filter((fact): fact is FactOf<Kind> => fact.kind === kind);
   }
 
-  /** Adds an empty time-series plot. */
-  lines(title: string, unit: string, shape: LinePlot['shape'] = 'line'): LinePlot {
-    const plot: LinePlot = { kind: 'lines', title, unit, shape, series: new Map() };
-    this.plots.push(plot);
-    return plot;
+  /** Adds a fact, unless the verdict has ended the recording. */
+  add(fact: Fact): void {
+    if (fact.kind === 'verdict') this.keepSamples(fact.atMs);
+    else if (this.#facts.length >= maxFacts) return;
+    if (this.#facts.at(-1)?.kind === 'verdict') return;
+    this.#facts.push(fact);
+    this.#onFact(fact);
   }
 
-  /** Adds a value at the current time. */
-  point(plot: LinePlot, series: string, value: number): void {
-    const points = plot.series.get(series) ?? [];
-    points.push([this.elapsedMs, value]);
-    plot.series.set(
-      series,
-      points.length > maxPoints ? points.filter((_, index) => index % 2 === 0) : points,
-    );
+  /** Adds a fact that a later sample with the same key may replace, because it changes often. */
+  sample(key: string, fact: Fact): void {
+    // It has taken longer to arrive than a later event, whose picture it belongs to.
+    if (fact.atMs <= this.#keptMs) return this.#keep(key, fact, fact.atMs);
+    this.#pendingSamples.set(key, fact);
+    this.#flushTimer ??= setTimeout(() => this.keepSamples(), sampleWindowMs).unref();
   }
 
-  bars(title: string, unit: string, bars: BarPlot['bars']): void {
-    this.plots.push({ kind: 'bars', title, unit, bars });
+  /**
+   * Keeps the latest samples as the state at `atMs`, a moment at which a replay can stop. They get
+   * the same time, so that no moment mixes new samples of one node with old ones of another.
+   */
+  keepSamples(atMs = this.elapsedMs): void {
+    clearTimeout(this.#flushTimer);
+    this.#flushTimer = undefined;
+    this.#keptMs = Math.max(this.#keptMs, atMs);
+    for (const [key, fact] of this.#pendingSamples) this.#keep(key, fact, atMs);
+    this.#pendingSamples.clear();
+  }
+
+  /** Starts or continues a plot over time, and returns a function that adds a point to it. */
+  plot(title: string, unit: string): (series: string, value: number, atMs?: number) => void {
+    if (!this.find('plot').some((plot) => plot.title === title))
+      this.add({ kind: 'plot', atMs: this.elapsedMs, title, unit });
+    return (series, value, atMs = this.elapsedMs) =>
+      this.add({ kind: 'point', atMs, plot: title, series, value: Math.round(value * 100) / 100 });
+  }
+
+  bars(title: string, unit: string, bars: Bars['bars']): void {
+    this.add({ kind: 'bars', atMs: this.elapsedMs, title, unit, bars });
+  }
+
+  figure(name: string, value: string | number): void {
+    this.add({ kind: 'figure', atMs: this.elapsedMs, name, value: String(value) });
+  }
+
+  /** Never dates a sample before the previous one, which may have been kept with a later time. */
+  #keep(key: string, fact: Fact, momentMs: number): void {
+    const atMs = Math.max(momentMs, fact.atMs, this.#sampledMs.get(key) ?? 0);
+    this.#sampledMs.set(key, atMs);
+    this.add({ ...fact, atMs });
   }
 }

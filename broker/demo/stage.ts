@@ -2,7 +2,12 @@
  * The context in which a lesson runs: its clusters, narration, claims and recording. Closing the
  * stage closes everything opened through it, so an interrupted lesson leaves nothing behind.
  */
-
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Choices } from '../../proto/console/lessons.ts';
+import { throwIfAborted } from '../../proto/runtime/abort.ts';
+import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { ProcessControl } from '../testing/dev/cluster-control.ts';
 import { startConsoleProxy } from '../testing/dev/console-proxy.ts';
 import {
@@ -11,8 +16,9 @@ import {
   withoutSettings,
 } from '../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
-import { followJournal, formatEvent, parseElection } from './journal.ts';
+import { ClusterRecorder } from './cluster-recorder.ts';
 import { LessonCluster } from './lesson-cluster.ts';
+import type { NodeReport } from './node-reporter.ts';
 import type { Recording } from './recording.ts';
 import type { Story } from './story.ts';
 
@@ -20,12 +26,16 @@ export interface StageOptions {
   readonly story: Story;
   readonly claims: Claims;
   readonly recording: Recording;
+  readonly choices: Choices;
   /** Environment variables for the node processes. */
   readonly environment: NodeJS.ProcessEnv;
 }
 
 export interface LessonClusterOptions
-  extends Omit<ProcessClusterOptions, 'environment' | 'program' | 'signal'> {
+  extends Pick<
+    ProcessClusterOptions,
+    'nodes' | 'controllers' | 'settings' | 'hasProxies' | 'hasClientProxies'
+  > {
   /** Labels the cluster in the narration, for lessons that start several. */
   readonly label?: string;
 }
@@ -37,7 +47,9 @@ export class Stage implements AsyncDisposable {
   readonly story: Story;
   readonly claims: Claims;
   readonly recording: Recording;
+  readonly choices: Choices;
   readonly #environment: NodeJS.ProcessEnv;
+  readonly #clusters: LessonCluster[] = [];
   readonly #closers: (() => Promise<void>)[] = [];
   readonly #closed = new AbortController();
 
@@ -45,38 +57,36 @@ export class Stage implements AsyncDisposable {
     this.story = options.story;
     this.claims = options.claims;
     this.recording = options.recording;
-    this.#environment = withoutSettings(options.environment);
+    this.choices = options.choices;
+    // The `highwater` executable sets the size of the thread pool itself.
+    this.#environment = { UV_THREADPOOL_SIZE: '8', ...withoutSettings(options.environment) };
   }
 
-  /** Starts a cluster with a web console, and narrates its events. */
-  async cluster(clusterOptions: Partial<LessonClusterOptions> = {}): Promise<LessonCluster> {
-    const { label, ...options } = clusterOptions;
-    const processes = await ProcessCluster.start({
-      nodes: 3,
-      ...options,
-      environment: this.#environment,
-      readyMs: readyTimeoutMs,
-      signal: this.#closed.signal,
-    });
-    this.onClose(() => processes.stop());
-    const cluster = await LessonCluster.open(processes);
+  /** Starts a cluster with a web console, and records and narrates what happens in it. */
+  async cluster({
+    label = '',
+    ...options
+  }: Partial<LessonClusterOptions> = {}): Promise<LessonCluster> {
+    const recorder = new ClusterRecorder(this.recording, this.story, label);
+    const processes = await this.#startProcesses(options, recorder);
+    const cluster = await LessonCluster.open(processes, recorder, this.recording);
     this.onClose(() => cluster.close());
-    const name = label ?? 'cluster';
+    this.#clusters.push(cluster);
     const network = options.hasProxies === true ? processes.network : undefined;
     const proxy = await startConsoleProxy(new ProcessControl(processes.nodes, network), 0);
     this.onClose(() => proxy.close());
-    this.story.observe(`The ${name} is up. Web console: ${proxy.address}`);
-    const journal = followJournal(cluster.client, (event) => {
-      const text = formatEvent(event);
-      this.story.event(label === undefined ? text : `${label}: ${text}`);
-      const election = parseElection(event);
-      // Events arrive with a delay, so the mark uses the controller's time.
-      const atMs = this.recording.elapsedMs - (Date.now() - event.timestampMs);
-      if (election !== undefined)
-        this.recording.mark('election', `node ${election.leader} elected`, atMs);
-    });
-    this.onClose(() => journal.close());
+    this.story.observe(
+      `The ${label || 'cluster'} is up. Its own web console is at ${proxy.address}`,
+    );
     return cluster;
+  }
+
+  /** Records which acknowledged records survived, and where the time of each failover went. */
+  async summarize(): Promise<void> {
+    for (const cluster of this.#clusters) {
+      await cluster.audit();
+      for (const failover of cluster.recorder.failovers()) this.recording.add(failover);
+    }
   }
 
   /** Registers a cleanup function. If the stage is already closed, it runs immediately. */
@@ -93,5 +103,37 @@ export class Stage implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.close();
+  }
+
+  async #startProcesses(
+    options: Partial<LessonClusterOptions>,
+    recorder: ClusterRecorder,
+  ): Promise<ProcessCluster> {
+    throwIfAborted(this.#closed.signal);
+    const directory = mkdtempSync(join(tmpdir(), 'highwater-'));
+    let started: ProcessCluster | undefined;
+    // A second Ctrl-C exits without waiting for `close`. The signals are sent synchronously.
+    const cleanUpNow = (): void => {
+      void this.close();
+      for (const node of started?.nodes ?? []) void node.close('SIGKILL');
+      rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+    };
+    process.once('exit', cleanUpNow);
+    const starting = ProcessCluster.start({
+      nodes: 3,
+      ...options,
+      directory,
+      program: packagePath('dist/broker/cli/lesson-node.js'),
+      environment: this.#environment,
+      readyMs: readyTimeoutMs,
+      signal: this.#closed.signal,
+      onMessage: (node, report) => recorder.onReport(node, report as NodeReport),
+    });
+    this.onClose(async () => {
+      await (await starting).stop();
+      process.off('exit', cleanUpNow);
+    });
+    started = await starting;
+    return started;
   }
 }

@@ -3,8 +3,18 @@
  * message is also added to the recording.
  */
 import type { Output } from '../../client/cli/output.ts';
-import { type Claims, explainFailure } from './claims.ts';
-import type { Recording, TimelineEntry, TimelineEntryKind } from './recording.ts';
+import {
+  type Choices,
+  explainFailure,
+  formatChoices,
+  type LessonInfo,
+  type Narration,
+  type NarrationStyle,
+  outcomeSentences,
+  type Verdict,
+} from '../../proto/console/lessons.ts';
+import type { Recording } from './recording.ts';
+import { formatList, type Sentence } from './sentences.ts';
 
 export interface TerminalStyle {
   /** Maximum line length. */
@@ -20,14 +30,27 @@ const colors = { bold: '1', dim: '2', red: '31', green: '32', yellow: '33', cyan
 type Color = keyof typeof colors;
 
 const entryStyles: Readonly<
-  Record<TimelineEntryKind, { readonly mark: string; readonly color?: Color }>
+  Record<NarrationStyle, { readonly mark: string; readonly color?: Color }>
 > = {
   chapter: { mark: '■', color: 'bold' },
   step: { mark: '•' },
   explanation: { mark: '?', color: 'cyan' },
   observation: { mark: '→', color: 'yellow' },
+  fault: { mark: '!', color: 'red' },
+  repair: { mark: '+', color: 'green' },
   event: { mark: '·', color: 'dim' },
+  loss: { mark: '▼' },
+  election: { mark: '★' },
 };
+
+/** Events are held this long, to sort them and to tell the same event on several partitions once. */
+const holdMs = 50;
+
+interface HeldEvent {
+  readonly atMs: number;
+  readonly sentence: Sentence;
+  readonly subjects: readonly string[];
+}
 
 /** Output that is not a terminal gets no colour and the default width. */
 export function detectStyle(
@@ -46,6 +69,10 @@ export class Story {
   readonly #recording: Recording;
   readonly #print: (line: string) => void;
   readonly #style: TerminalStyle;
+  /** By text. */
+  readonly #heldEvents = new Map<string, HeldEvent>();
+  /** Earlier events belong to setting up the cluster. */
+  #firstChapterMs = Infinity;
 
   constructor(recording: Recording, print: (line: string) => void, style: TerminalStyle) {
     this.#recording = recording;
@@ -53,8 +80,15 @@ export class Story {
     this.#style = style;
   }
 
+  title({ name, summary }: LessonInfo, choices: Choices): void {
+    const suffix = Object.keys(choices).length === 0 ? '' : ` (${formatChoices(choices)})`;
+    this.#printWrapped('', 0, `${name}${suffix}: ${summary}`, 'bold');
+  }
+
   /** Starts a new section. */
   chapter(text: string): void {
+    this.#releaseEvents();
+    this.#firstChapterMs = Math.min(this.#firstChapterMs, this.#recording.elapsedMs);
     this.#print('');
     this.#narrate('chapter', text);
   }
@@ -74,32 +108,74 @@ export class Story {
     this.#narrate('observation', text);
   }
 
-  /** Shows an event from the cluster's journal. */
-  event(text: string): void {
-    this.#narrate('event', text);
+  /** Describes a fault that the lesson injects, or its repair. */
+  act(style: 'fault' | 'repair', text: string, subject = ''): void {
+    this.#narrate(style, text, subject);
   }
 
-  /** Prints every claim, and the takeaway if they all hold. */
-  verdict(claims: Claims, takeaway: string): void {
+  /** Describes something that a node did at `atMs`. */
+  event(atMs: number, sentence: Sentence, subject?: string): void {
+    if (atMs < this.#firstChapterMs) return;
+    if (this.#heldEvents.size === 0) setTimeout(() => this.#releaseEvents(), holdMs).unref();
+    const subjects = [
+      ...(this.#heldEvents.get(sentence[1])?.subjects ?? []),
+      ...(subject ? [subject] : []),
+    ];
+    this.#heldEvents.set(sentence[1], { atMs, sentence, subjects });
+  }
+
+  /** Prints every claim and the outcome, and ends the recording with them. */
+  verdict(result: Pick<Verdict, 'outcome' | 'claims' | 'text'>): Verdict {
+    const { outcome, claims, text } = result;
+    this.#releaseEvents();
     this.#print('');
     this.#print(this.#colourize('Verdict', 'bold'));
-    for (const check of claims.all) {
+    for (const check of claims) {
       const { claim, holds } = check;
       const mark = this.#colourize(holds ? '✓' : '✗', holds ? 'green' : 'red');
       this.#printWrapped(`  ${mark} `, 4, claim);
       if (!holds) this.#printWrapped('    ', 4, explainFailure(check), 'red');
     }
-    const text = claims.hold ? 'The claim holds.' : 'The claim does not hold.';
-    this.#print(this.#colourize(text, claims.hold ? 'green' : 'red'));
-    if (!claims.hold) return;
-    this.#print('');
-    this.#printWrapped('Takeaway: ', 10, takeaway);
+    this.#printWrapped('', 0, outcomeSentences[outcome], outcome === 'holds' ? 'green' : 'red');
+    if (outcome === 'holds') {
+      this.#print('');
+      this.#printWrapped('Takeaway: ', 10, text);
+    } else if (text !== '') this.#printWrapped('', 0, text);
+    const verdict: Verdict = { kind: 'verdict', atMs: this.#recording.elapsedMs, ...result };
+    this.#recording.add(verdict);
+    return verdict;
   }
 
-  #narrate(kind: TimelineEntryKind, text: string): void {
-    const entry = this.#recording.add(kind, text);
-    const { mark, color } = entryStyles[kind];
-    this.#printWrapped(`${formatTime(entry)} ${mark} `, 10, text, color);
+  #narrate(style: NarrationStyle, text: string, subject = ''): void {
+    const atMs = this.#recording.elapsedMs;
+    this.#releaseEvents();
+    this.#recording.keepSamples(atMs);
+    this.#tell({ kind: 'narration', atMs, style, text, subject: subject || undefined });
+  }
+
+  #releaseEvents(): void {
+    const events = [...this.#heldEvents.values()].sort((a, b) => a.atMs - b.atMs);
+    this.#heldEvents.clear();
+    for (const {
+      atMs,
+      sentence: [style, text],
+      subjects,
+    } of events)
+      this.#tell({
+        kind: 'narration',
+        atMs,
+        style,
+        text,
+        subject: formatList(subjects.toSorted()) || undefined,
+      });
+  }
+
+  #tell(narration: Narration): void {
+    const { atMs, style, text, subject } = narration;
+    const { mark, color } = entryStyles[style];
+    this.#recording.add(narration);
+    const time = `${(atMs / 1_000).toFixed(2)} s`.padStart(8);
+    this.#printWrapped(`${time} ${mark} `, 11, subject ? `${subject}: ${text}` : text, color);
   }
 
   #printWrapped(head: string, indent: number, text: string, color?: Color): void {
@@ -112,10 +188,6 @@ export class Story {
   #colourize(text: string, color: Color): string {
     return this.#style.hasColor ? `${escape}${colors[color]}m${text}${escape}0m` : text;
   }
-}
-
-function formatTime({ atMs }: TimelineEntry): string {
-  return `${(atMs / 1_000).toFixed(1)} s`.padStart(7);
 }
 
 /** Wraps text at spaces. A word longer than `width` gets a line of its own. */

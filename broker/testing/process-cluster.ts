@@ -27,6 +27,8 @@ export interface ProcessClusterOptions {
   readonly program?: string;
   /** Defaults to the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv;
+  /** Receives the IPC messages of a `program` that sends any. */
+  readonly onMessage?: (node: number, message: unknown) => void;
   /** Timeout for the nodes to become ready. */
   readonly readyMs?: number;
   /** Cancels start-up. */
@@ -91,6 +93,7 @@ export class ProcessCluster {
           ]),
           logPath: join(directory, `node-${plan.id}.log`),
           directory,
+          onMessage: (message) => options.onMessage?.(plan.id, message),
           ...(options.program === undefined ? {} : { program: options.program }),
           ...(options.environment === undefined ? {} : { environment: options.environment }),
         }),

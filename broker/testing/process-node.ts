@@ -19,6 +19,8 @@ export interface ProcessNodeOptions {
   readonly environment?: NodeJS.ProcessEnv;
   /** Working directory. Defaults to that of this process. */
   readonly directory?: string;
+  /** Receives the IPC messages of a `program` that sends any. */
+  readonly onMessage?: (message: unknown) => void;
 }
 
 const maxLogChunks = 500;
@@ -85,8 +87,7 @@ export class ProcessNode {
     const flags = [...settings].flatMap(([name, value]) => [`--${name}`, value]);
     const child = spawn(process.execPath, [program ?? defaultProgram, 'server', ...flags], {
       env: environment ?? process.env,
-      // The IPC channel carries no messages. It closes when this process exits, which stops the
-      // node.
+      // The IPC channel closes when this process exits, which stops the node.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       ...(directory === undefined ? {} : { cwd: directory }),
     });
@@ -95,6 +96,7 @@ export class ProcessNode {
     file.on('error', () => file.destroy());
     this.#child = child;
     this.#isListening = false;
+    child.on('message', (message) => this.#options.onMessage?.(message));
     // A server writes to stdout only to print its addresses, once it is listening.
     child.stdout?.on('data', () => (this.#isListening = true));
     this.#exited = new Promise((resolve) => {
@@ -124,6 +126,11 @@ export class ProcessNode {
   close(signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     this.#isClosed = true;
     return this.kill(signal);
+  }
+
+  /** Sends an IPC message to a `program` that expects it. It is lost if the node is down. */
+  send(message: object): void {
+    this.#child?.send(message, () => undefined);
   }
 
   pause(): void {

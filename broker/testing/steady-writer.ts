@@ -3,7 +3,7 @@
  * each outcome and the longest gap between acknowledgements.
  */
 import { runOpenLoop, sharedNow } from '../../client/cli/load/open-loop.ts';
-import type { Acks, Client, Producer, ProducerOptions } from '../../client/index.ts';
+import type { Acks, Client, Producer, ProducerOptions, Receipt } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { History } from './history.ts';
 
@@ -15,7 +15,7 @@ export interface SteadyWriterOptions {
   readonly valueBytes?: number;
   readonly producer?: ProducerOptions;
   /** Called for each acknowledged record, with the time it took. */
-  readonly onAcknowledged?: (latencyMs: number) => void;
+  readonly onAcknowledged?: (latencyMs: number, receipt: Receipt, value: string) => void;
 }
 
 const stopTimeoutMs = 30_000;
@@ -100,7 +100,7 @@ export class SteadyWriter {
         const now = performance.now();
         this.#longestGapMs = Math.max(this.#longestGapMs, now - this.#lastAckAt);
         this.#lastAckAt = now;
-        this.#options.onAcknowledged?.(sharedNow() - dueMs);
+        this.#options.onAcknowledged?.(sharedNow() - dueMs, receipt, value);
       },
       (caught: unknown) => {
         const { code, outcome } = HighwaterError.from(caught);

@@ -7,6 +7,7 @@ import { Empty, Loading, Page, Pill } from './components/layout.tsx';
 import { AccessPage } from './pages/access.tsx';
 import { BrokerPage, BrokersPage } from './pages/brokers.tsx';
 import { GroupPage, GroupsPage } from './pages/groups.tsx';
+import { LessonPage, LessonsPage } from './pages/lessons.tsx';
 import { LockPage, LocksPage } from './pages/locks.tsx';
 import { OverviewPage } from './pages/overview.tsx';
 import { PartitionPage } from './pages/partition.tsx';
@@ -21,6 +22,11 @@ import { store } from './store.ts';
 /** A section links to its first route, and is highlighted for all of them. */
 const sections = [
   { label: 'Overview', kinds: [''], icon: 'M3 3h6v8H3zM13 3h6v4h-6zM3 15h6v4H3zM13 11h6v8h-6z' },
+  {
+    label: 'Lessons',
+    kinds: ['lessons'],
+    icon: 'M11 3a8 8 0 1 0 0 16 8 8 0 0 0 0-16zM9 7.5l5.5 3.5L9 14.5z',
+  },
   {
     label: 'Topics',
     kinds: ['topics', 'records', 'partition'],
@@ -49,6 +55,9 @@ const sections = [
 
 function RoutedPage() {
   const { kind, name, detail } = currentRoute();
+  // Lessons have clusters of their own, so they work even while this one is down.
+  if (kind === 'lessons' && store.controls.hasLessons)
+    return name === '' ? <LessonsPage /> : <LessonPage name={name} />;
   if (store.feed.kind === 'lost' && store.feed.status === 401) return <SignIn />;
   if (store.cluster.timestampMs === 0) return <Loading />;
   switch (kind) {
@@ -80,6 +89,12 @@ function RoutedPage() {
       return name === '' ? <BrokersPage /> : <BrokerPage id={Number(name)} />;
     case 'access':
       return <AccessPage />;
+    case 'lessons':
+      return (
+        <Page title="Lessons">
+          <Empty>Lessons are available only in the console of "highwater dev".</Empty>
+        </Page>
+      );
     case 'timeline':
       return <TimelinePage />;
     default:
@@ -103,18 +118,20 @@ function App() {
           <img src="/console/icon.svg" alt="" width="26" height="26" /> Highwater
         </a>
         <nav aria-label="Sections">
-          {sections.map(({ label, kinds, icon }) => (
-            <a
-              key={label}
-              href={href(kinds[0] ?? '')}
-              aria-current={kinds.includes(kind) ? 'page' : undefined}
-            >
-              <svg viewBox="0 0 22 22" aria-hidden="true">
-                <path d={icon} />
-              </svg>
-              {label}
-            </a>
-          ))}
+          {sections
+            .filter(({ kinds }) => kinds[0] !== 'lessons' || store.controls.hasLessons)
+            .map(({ label, kinds, icon }) => (
+              <a
+                key={label}
+                href={href(kinds[0] ?? '')}
+                aria-current={kinds.includes(kind) ? 'page' : undefined}
+              >
+                <svg viewBox="0 0 22 22" aria-hidden="true">
+                  <path d={icon} />
+                </svg>
+                {label}
+              </a>
+            ))}
         </nav>
       </aside>
       <div class="content">

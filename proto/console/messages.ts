@@ -206,6 +206,15 @@ export type NodeAction = 'kill' | 'pause' | 'resume' | 'isolate' | 'slow' | 'hea
 export interface ControlsResponse {
   readonly nodes: readonly ControlledNode[];
   readonly sample?: SampleTrafficView | undefined;
+  /** The latest actions, oldest first. */
+  readonly faults?: readonly FaultMark[];
+  readonly hasLessons?: boolean;
+}
+
+export interface FaultMark {
+  readonly timestampMs: number;
+  readonly node: number;
+  readonly action: NodeAction;
 }
 
 export interface ControlledNode {

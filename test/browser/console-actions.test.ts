@@ -16,7 +16,7 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
 
   beforeAll(async () => {
     [cluster, browser] = await Promise.all([startCluster({ nodes: 3 }), launch()]);
-    proxy = await startConsoleProxy(new InProcessControl(cluster), 0, cluster.brokers);
+    proxy = await startConsoleProxy(new InProcessControl(cluster), 0, { brokers: cluster.brokers });
     client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });
     const producer = client.producer();
@@ -292,6 +292,11 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await page.goto(`${proxy.address}/#/groups/sample-billing`);
     await expectText(page, '[aria-label="Members"]', 'sample-trafficnative127.0.0.1');
     await page.goBack();
+    await client.admin.createQueue({ name: 'packing', topics: ['sample-orders'] });
+    await page.goto(`${proxy.address}/#/topics/sample-orders/consumers`);
+    await expectText(page, '[aria-label="Consumer groups"]', 'sample-billing');
+    await expectText(page, '[aria-label="Queues"] tbody', /^packing[^a-z]*([\d.]+ m?s)?$/);
+    await page.goto(`${proxy.address}/#/`);
     await press(page, 'Stop traffic');
     await expectText(page, '[data-tile="lost"] .tile-value', /^0$/);
   });

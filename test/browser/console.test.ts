@@ -120,7 +120,11 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
     await page.locator('[data-partition="orders/0"]').click();
     await expectText(page, `[data-replica="${follower}"]`, /out of sync/);
     await saveScreenshot(page, 'partition-isr-shrink', true);
-    await expectText(page, '.events', /ISR shrank|fenced/);
+    await expectText(
+      page,
+      '.events',
+      /ISR shrank: orders\/0 node \d (was fenced|has fallen behind)/,
+    );
     await page.goto(`${front.address}/#/`);
     await page.locator(`[data-node="${follower}"] [data-action="resume"]`).click();
     await expectText(page, '[data-tile="under-replicated"] .tile-value', /^0$/);

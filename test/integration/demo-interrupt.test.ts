@@ -10,13 +10,14 @@ import { builtCommand } from '../support/built-command.ts';
 it.each([
   ['is producing at full speed', 'scale', 'Each node accepts'],
   ['has unacknowledged sends', 'async-loss', 'One record is sent'],
+  ['has a frozen node', 'failover --with failure=freeze', 'is frozen'],
 ])(
   'a demo lesson that %s exits on Ctrl-C and removes its files',
   async (_, lesson, marker) => {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     const env = { ...process.env, TMPDIR: root };
-    const demo = spawn(process.execPath, [builtCommand, 'demo', lesson], { env });
+    const demo = spawn(process.execPath, [builtCommand, 'demo', ...lesson.split(' ')], { env });
     onTestFinished(() => void demo.kill('SIGKILL'));
     await new Promise<void>((resolve) => {
       createInterface(demo.stdout).on('line', (line) => {

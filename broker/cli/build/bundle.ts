@@ -13,7 +13,7 @@ const chunkDirectory = 'command';
 
 const { metafile } = await build({
   absWorkingDir: packagePath('.'),
-  entryPoints: ['broker/cli/cli.ts'],
+  entryPoints: ['broker/cli/cli.ts', 'broker/cli/lesson-node.ts'],
   outbase: '.',
   outdir: 'dist',
   chunkNames: `${chunkDirectory}/[name]-[hash]`,
@@ -60,7 +60,7 @@ const licences = ['preact', 'uplot'].map(
 );
 await build({
   absWorkingDir: packagePath('client/console'),
-  entryPoints: ['app.tsx', 'app.css', 'index.html', 'icon.svg'],
+  entryPoints: ['app.tsx', 'report.tsx', 'app.css', 'index.html', 'icon.svg'],
   outdir: packagePath('dist/client/console'),
   loader: { '.html': 'copy', '.svg': 'copy' },
   banner: { js: licences.join('\n') },

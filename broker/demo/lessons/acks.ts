@@ -4,10 +4,11 @@
 
 import { percentile } from '../../../client/cli/report/figures.ts';
 import type { Acks } from '../../../client/index.ts';
-import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
-import { SteadyWriter } from '../../testing/steady-writer.ts';
+import { waitForLeader } from '../../testing/cluster-view.ts';
+import type { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
+import { formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 const levels = ['none', 'leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];
@@ -29,7 +30,7 @@ export const acksLesson: Lesson = {
   async play(stage) {
     const { story } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
-    const { client, processes } = cluster;
+    const { client, faults } = cluster;
     await client.admin.createTopic({ name: topic, assignment: levels.map(() => [1, 2, 3]) });
     for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
     let isHealthy = true;
@@ -38,23 +39,33 @@ export const acksLesson: Lesson = {
       const onAcknowledged = (ms: number): void => {
         if (isHealthy) latencies.push(ms);
       };
-      const writer = new SteadyWriter(client, { topic, partition, acks, ...load, onAcknowledged });
-      stage.onClose(() => writer.stop());
+      const writer = cluster.writer({
+        partition,
+        acks,
+        ...load,
+        series: `acks=${acks}`,
+        onAcknowledged,
+      });
       return { acks, partition, writer, latencies };
     });
+    cluster.recorder.focus(
+      Object.fromEntries(
+        levels.map((acks, partition) => [`${topic}/${partition}`, `acks=${acks}`]),
+      ),
+    );
     story.chapter(
       'Four partitions share one leader. Each gets the same load at a different acks level.',
     );
     await Promise.all(loads.map(({ writer }) => writer.waitForAcks(load.warm)));
-    for (const { acks, latencies } of loads) story.step(`${acks}: ${formatLatencies(latencies)}`);
+    for (const { acks, latencies } of loads)
+      story.step(`At acks=${acks}, ${formatLatencies(latencies)}.`);
     isHealthy = false;
 
-    story.chapter(`Node 1, the leader, is isolated, and killed ${isolatedMs} ms later.`);
-    processes.network.isolate(1, [2, 3, 4]);
+    story.chapter(`The leader loses its network, and crashes ${isolatedMs} ms later.`);
+    faults.isolate(1);
     await new Promise((resolve) => setTimeout(resolve, isolatedMs));
-    await processes.node(1).kill('SIGKILL');
-    processes.network.drop(1);
-    processes.network.heal();
+    await faults.kill(1);
+    faults.healNetwork();
     for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 2);
     story.explain(
       'With acks=none a send succeeds once it leaves the producer, and with acks=leader once one disk has it. The other levels wait for copies that survive this crash.',
@@ -72,20 +83,13 @@ async function checkClaims(
 ): Promise<void> {
   const lost = new Map<Acks, number>();
   story.chapter('The partitions are read back to find the acknowledged records.');
+  await cluster.audit();
   for (const { acks, partition, writer } of loads) {
-    const read = () => readReplica(cluster.client, { topic, partition });
-    const isSafe = acks === 'semi-sync' || acks === 'all';
-    const found = isSafe
-      ? await until(
-          read,
-          (records) => writer.history.missing(records).length === 0,
-          `all of ${acks}`,
-          5_000,
-        ).catch(read)
-      : await read();
-    const missing = writer.history.missing(found).length;
+    const missing = cluster.recorder.find('audit', `${topic}/${partition}`)[0]?.lost.length ?? -1;
     lost.set(acks, missing);
-    story.observe(`${acks}: ${missing} of ${writer.acknowledged} acknowledged records were lost.`);
+    story.observe(
+      `At acks=${acks}, ${missing || 'none'} of ${writer.acknowledged} successful sends were lost.`,
+    );
   }
   const p50 = (acks: Acks): number =>
     percentile(loads.find((level) => level.acks === acks)?.latencies ?? [], 50);
@@ -116,6 +120,6 @@ async function checkClaims(
 }
 
 function formatLatencies(latencies: readonly number[]): string {
-  const text = (percent: number): string => percentile(latencies, percent).toFixed(1);
-  return `latency p50 ${text(50)} ms, p99 ${text(99)} ms`;
+  const text = (percent: number): string => formatMs(percentile(latencies, percent));
+  return `the median send takes ${text(50)}, and the 99th percentile ${text(99)}`;
 }

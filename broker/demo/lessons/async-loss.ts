@@ -3,11 +3,11 @@
  * semi-sync: if both replicas that hold a record lose their storage, the partition stays offline
  * until an operator accepts the loss.
  */
-import { rm } from 'node:fs/promises';
 import type { Acks } from '../../../client/index.ts';
 import { partitionInfo, readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
+import { formatNodes } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 /** Partition 0 is written at `leader`, and so on. */
@@ -32,41 +32,49 @@ async function crashIsolatedLeader(
   { story, claims }: Stage,
   cluster: LessonCluster,
 ): Promise<void> {
-  const { client, processes } = cluster;
+  const { client, faults } = cluster;
   const placement = [1, 2, 3];
   await client.admin.createTopic({ name: topic, assignment: levels.map(() => placement) });
   const producer = cluster.producer();
   for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
-  const before = levels.map((_, partition) => ({ topic, partition, value: 'before' }));
-  await producer.sendBatch(before, { acks: 'all' });
+  await Promise.all(
+    levels.map((_, partition) =>
+      cluster.send(producer, { topic, partition, value: 'before' }, 'all'),
+    ),
+  );
+  for (const partition of levels.keys()) await cluster.waitForFirstCommit({ topic, partition });
+  cluster.recorder.focus(
+    Object.fromEntries(levels.map((acks, partition) => [`${topic}/${partition}`, `acks=${acks}`])),
+  );
 
   story.chapter(
-    'Node 1 leads three partitions. It is isolated from the other nodes, but not from clients.',
+    'Node 1 leads three partitions, each with one committed record. Then it loses its network.',
   );
-  story.step(`One record is sent to each partition, at acks=${levels.join(', acks=')}.`);
-  processes.network.isolate(1, [2, 3, 4]);
+  faults.isolate(1);
+  story.step('One record is sent to each partition, each at a different acks level.');
   const sends = levels.map((acks, partition) =>
-    producer.send({ topic, partition, value: 'alone' }, { acks }),
+    cluster.send(producer, { topic, partition, value: 'alone' }, acks),
   );
   // Start the timeout after the first acknowledgement, so that a slow disk does not count against
   // it.
   await Promise.race(sends);
   const outcomes = await Promise.all(sends.map(outcomeAfterTimeout));
-  levels.forEach((acks, index) => story.observe(`acks=${acks}: ${outcomes[index] ?? ''}`));
+  levels.forEach((acks, index) =>
+    story.observe(`The write at acks=${acks} is ${outcomes[index] ?? ''}.`),
+  );
   story.explain(
     'acks=leader needs no other node. semi-sync needs 2 of the 3 replicas and all needs the whole ISR, so both wait for a follower that cannot be reached.',
   );
 
-  story.chapter('Node 1 is killed with its unreplicated records. The network is restored.');
-  await processes.node(1).kill('SIGKILL');
-  processes.network.drop(1);
-  processes.network.heal();
+  story.chapter('The leader crashes with its unreplicated records.');
+  await faults.kill(1);
+  faults.healNetwork();
   for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 2);
   await Promise.all(sends.slice(1));
   story.step(
-    'The producer retried the two pending records on the new leader, which acknowledged them.',
+    'The producer retried the two pending records on the new leader, which acknowledged them. It has no reason to retry the record that node 1 had acknowledged.',
   );
-  cluster.node(1).start();
+  await faults.restart(1);
   for (const [partition, acks] of levels.entries()) {
     await waitForLeader(client, { topic, partition }, 3);
     const survives = acks !== 'leader';
@@ -90,48 +98,48 @@ async function crashIsolatedLeader(
     'pending',
   );
   claims.equals('Before the crash, the write at acks=all was {}.', outcomes[2] ?? '', 'pending');
-  story.step(
-    'Every replica was read back. The verdict compares its records with what was acknowledged.',
-  );
+  await cluster.audit();
+  story.step('Every replica is read back, and compared with what was acknowledged.');
 }
 
 /** The leader and the only follower that stored a record both lose their storage. */
 async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster): Promise<void> {
-  const { client, processes } = cluster;
+  const { client, faults } = cluster;
   await client.admin.createTopic({ name: payments.topic, assignment: [[2, 3, 1]] });
   await waitForLeader(client, payments, 3);
-  const producer = cluster.producer({ acks: 'semi-sync' });
+  const producer = cluster.producer();
   // Use `all`: at `semi-sync`, node 1 might be isolated before it has received this record.
-  await producer.send({ ...payments, value: 'on all three' }, { acks: 'all' });
+  await cluster.send(producer, { ...payments, value: 'on all three' }, 'all');
+  await cluster.waitForFirstCommit(payments);
+  cluster.recorder.focus({ 'payments/0': 'acks=semi-sync' });
 
   story.chapter(
-    'The limit of semi-sync: node 2 leads, node 1 is isolated, and a record is written.',
+    'The limit of semi-sync: node 2 leads a new partition, and only one follower is within its reach.',
   );
-  processes.network.isolate(1, [2, 3]);
-  const receipt = await producer.send({ ...payments, value: 'on two' });
+  faults.isolate(1, [2, 3]);
+  const receipt = await cluster.send(producer, { ...payments, value: 'on two' }, 'semi-sync');
   const holders = [...receipt.storedBy].sort((a, b) => a - b);
-  story.step(`Acknowledged once 2 of 3 replicas had stored it: nodes ${holders.join(' and ')}.`);
-  story.step('Nodes 2 and 3 are killed, and their disks are wiped.');
-  await Promise.all([2, 3].map((id) => processes.node(id).kill('SIGKILL')));
-  for (const id of [2, 3]) {
-    processes.network.drop(id);
-    await rm(processes.node(id).data, { recursive: true, force: true });
-  }
-  processes.network.heal();
-  for (const id of [2, 3]) processes.node(id).start();
-  await Promise.all([2, 3].map((id) => processes.node(id).ready()));
+  story.step(
+    `A record is acknowledged at acks=semi-sync once ${formatNodes(holders)} have stored it.`,
+  );
+  await faults.kill(2, 3);
+  await faults.wipe(2, 3);
+  faults.healNetwork();
+  await faults.restart(2, 3);
   story.explain(
     'With two copies, semi-sync survives the loss of one replica. Here two replicas came back empty, so node 1 may be missing acknowledged records. The partition stays offline instead of serving an incomplete log.',
   );
   const leaderless = await staysWithoutLeader(cluster);
   const { waitingFor } = await partitionInfo(client, payments);
-  story.observe(`${payments.topic}/0 has no leader: ${waitingFor}`);
+  if (leaderless) story.observe('All three nodes are up, but the partition still has no leader.');
 
-  story.chapter('An operator previews an unclean election and accepts the loss.');
+  story.chapter(
+    `An operator previews an unclean election with "highwater cluster elect ${payments.topic}/0 --dry-run", and accepts the loss.`,
+  );
   const { candidates } = await client.admin.electLeader(payments, { unclean: true, dryRun: true });
-  for (const { nodeId, storedEnd, suspect, reason } of candidates)
+  for (const { nodeId, storedEnd, reason } of candidates)
     story.observe(
-      `highwater cluster elect ${payments.topic}/0 --dry-run: node ${nodeId}${suspect ? ', suspect' : ''}, stored end ${storedEnd}, ${reason}`,
+      `The log of node ${nodeId} ends at offset ${storedEnd}. The preview notes: "${reason}".`,
     );
   await client.admin.electLeader(payments, { unclean: true, leader: 1 });
   await until(

@@ -7,7 +7,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { until } from '../../testing/cluster-view.ts';
-import { SteadyWriter } from '../../testing/steady-writer.ts';
+import type { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { Probes, verifyReplicas } from '../probes.ts';
@@ -27,9 +27,9 @@ export const controllerLesson: Lesson = {
     const { client, target } = cluster;
     await cluster.createTopic();
     await cluster.leader();
-    const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 10, valueBytes });
-    stage.onClose(() => writer.stop());
-    const probes = new Probes();
+    const writer = cluster.writer({ everyMs: 10, valueBytes, series: 'acks=all' });
+    const probes = new Probes(cluster);
+    cluster.recorder.focus({ 'orders/0': '' });
     story.chapter(
       'Nodes 1 to 3 are brokers and 4 to 6 are controllers. A producer sends 0.8 MB/s at acks=all.',
     );
@@ -41,8 +41,8 @@ export const controllerLesson: Lesson = {
     const topics = (await client.admin.listTopics()).map(({ name }) => name);
     const second = await loseMajority(stage, cluster, { writer, probes });
 
-    story.chapter('The two controllers are restarted.');
-    for (const id of [first, second]) cluster.node(id).start();
+    story.chapter('The majority returns.');
+    await cluster.faults.restart(first, second);
     // The client retries with the same request ID until a quorum is back, so this applies only
     // once.
     await client.admin.createTopic({ name: 'third' }, { timeoutMs: 20_000 });
@@ -64,9 +64,9 @@ async function killActive(
   writer: SteadyWriter,
 ): Promise<number> {
   const active = await cluster.activeController();
-  story.chapter(`The active controller, node ${active}, is killed.`);
+  story.chapter('The active controller crashes.');
   writer.takeLongestGapMs();
-  await cluster.node(active).kill('SIGKILL');
+  await cluster.faults.kill(active);
   const next = await until(
     () => cluster.activeController(),
     (controller) => controller !== active,
@@ -95,8 +95,8 @@ async function loseMajority(
 ): Promise<number> {
   const { client, target } = cluster;
   const second = await cluster.activeController();
-  story.chapter(`Controller ${second} is killed too, which leaves no majority.`);
-  await cluster.node(second).kill('SIGKILL');
+  story.chapter('Its successor crashes too, which leaves no majority.');
+  await cluster.faults.kill(second);
   await writer.waitForAcks(200);
   // A new idempotent producer would need an id from the controllers first.
   const options = { acks: 'leader', timeoutMs: 600, idempotent: false } as const;
@@ -104,15 +104,19 @@ async function loseMajority(
   await until(sendAtLeader, ({ text }) => text !== 'acknowledged', 'the lease ends');
   // A write in flight when the lease expired may have been written. The next one is rejected.
   const atLeader = await sendAtLeader();
-  story.step(`acks=leader: ${atLeader.text}.`);
+  story.step(`A write at acks=leader ${atLeader.phrase}.`);
   const before = writer.acknowledged;
   await writer.waitForAcks(50);
-  story.step(`acks=all: ${writer.acknowledged - before} more records acknowledged meanwhile.`);
+  story.step(
+    `Meanwhile, ${writer.acknowledged - before} more records are acknowledged at acks=all.`,
+  );
   const created = await client.admin
     .createTopic({ name: 'never' }, { timeoutMs: 1_000 })
     .then(() => 'done')
     .catch((caught: unknown) => HighwaterError.from(caught).code);
-  story.step(`Creating a topic: ${created}.`);
+  story.step(
+    `An attempt to create a topic ${created === 'done' ? 'succeeds' : `fails with ${created}`}.`,
+  );
   story.explain(
     'acks=all depends only on the ISR. acks=leader relies on a single node, so it needs a lease from a majority of the controllers. Metadata changes need that majority too.',
   );

@@ -2,10 +2,9 @@
  * Pauses a leader twice under session timeouts of 0.2, 2 and 10 s. A short timeout replaces a
  * leader that would have come back; a long one stalls producers for the whole pause.
  */
-import { SteadyWriter } from '../../testing/steady-writer.ts';
+import { plural } from '../../../client/cli/output.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import type { Stage } from '../stage.ts';
 
 const sessions = [
   { sessionMs: 200, heartbeatMs: 50 },
@@ -48,16 +47,14 @@ export const detectionLesson: Lesson = {
       );
     }
     story.chapter(
-      `Each leader is paused for ${pauses.map((ms) => `${ms / 1_000} s`).join(', then for ')}, as in a long garbage collection, and then resumes.`,
+      `Each leader is frozen for ${pauses.map((ms) => `${ms / 1_000} s`).join(', then for ')}, as in a long garbage collection, and then resumes.`,
     );
     const outcomes = await Promise.all(
-      clusters.map((cluster, index) =>
-        pauseLeader(stage, cluster, sessions[index]?.sessionMs ?? 0),
-      ),
+      clusters.map((cluster, index) => pauseLeader(cluster, sessions[index]?.sessionMs ?? 0)),
     );
     for (const { sessionMs, elections, gapsMs } of outcomes)
       story.step(
-        `Session ${sessionMs / 1_000} s: ${elections} elections, nothing acknowledged for ${gapsMs.map((ms) => `${(ms / 1_000).toFixed(1)} s`).join(' and ')}.`,
+        `A timeout of ${sessionMs / 1_000} s caused ${plural(elections, 'election')}, and writes stalled for ${gapsMs.map((ms) => `${(ms / 1_000).toFixed(1)} s`).join(' and ')}.`,
       );
     story.explain(
       'A killed process is detected immediately, because its connections close. A process that only goes silent is detected by the session timeout, which is 2 s by default.',
@@ -96,25 +93,19 @@ export const detectionLesson: Lesson = {
   },
 };
 
-async function pauseLeader(
-  stage: Stage,
-  cluster: LessonCluster,
-  sessionMs: number,
-): Promise<Outcome> {
-  const { client, target } = cluster;
+async function pauseLeader(cluster: LessonCluster, sessionMs: number): Promise<Outcome> {
   await cluster.createTopic({ 'min.insync.replicas': '1' }, { replicationFactor: replicas });
   await cluster.leader(replicas);
-  const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 10 });
-  stage.onClose(() => writer.stop());
+  const writer = cluster.writer({ everyMs: 10, series: `${sessionMs / 1_000} s timeout` });
   await writer.waitForAcks(50);
   const before = await countElections(cluster);
   const gapsMs: number[] = [];
   for (const pauseMs of pauses) {
     const leader = await cluster.leader(replicas);
     writer.takeLongestGapMs();
-    leader.pause();
+    cluster.faults.freeze(leader.id);
     await new Promise((resolve) => setTimeout(resolve, pauseMs));
-    leader.resume();
+    cluster.faults.resume(leader.id);
     await writer.waitForAcks(50);
     gapsMs.push(writer.takeLongestGapMs());
   }

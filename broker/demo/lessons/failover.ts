@@ -1,72 +1,155 @@
 /**
- * Kills the leader under load. Shows how long writes stall, how the new leader is chosen, and that
- * every acknowledged record survives exactly once.
+ * Kills, freezes or isolates the leader under load. Shows how long writes stall and why, how the
+ * new leader is chosen, and which acknowledged records survive.
  */
-import { until } from '../../testing/cluster-view.ts';
-import { SteadyWriter } from '../../testing/steady-writer.ts';
-import { waitForElection } from '../journal.ts';
+import type { Acks } from '../../../client/index.ts';
+import type { Election } from '../../../proto/console/lessons.ts';
+import type { SteadyWriter } from '../../testing/steady-writer.ts';
+import type { Faults } from '../faults.ts';
 import type { Lesson } from '../lesson.ts';
-import { PartitionSampler } from '../partition-sampler.ts';
+import type { LessonCluster } from '../lesson-cluster.ts';
 import { verifyReplicas } from '../probes.ts';
+import { compareCandidates, formatList, formatMs } from '../sentences.ts';
+import type { Stage } from '../stage.ts';
 
-const maxGapMs = 2_500;
+const partition = 'orders/0';
+/** The longest stall once the failure has been detected. */
+const maxRecoveryMs = 2_500;
+
+interface Failure {
+  readonly chapter: string;
+  readonly explanation: string;
+  inject(faults: Faults, leader: number): Promise<void> | void;
+  repair(faults: Faults, leader: number): Promise<void> | void;
+}
+
+const failures: Readonly<Record<'crash' | 'freeze' | 'isolation', Failure>> = {
+  crash: {
+    chapter: 'The leader crashes.',
+    explanation:
+      'The kernel closes the connections of a dead process, so the controller need not wait for the session timeout.',
+    inject: (faults, leader) => faults.kill(leader),
+    repair: (faults, leader) => faults.restart(leader),
+  },
+  freeze: {
+    chapter: 'The leader hangs.',
+    explanation:
+      'A frozen process looks like a slow one, so the controller must wait for the session timeout.',
+    inject: (faults, leader) => faults.freeze(leader),
+    repair: (faults, leader) => faults.resume(leader),
+  },
+  isolation: {
+    chapter: 'The leader loses its network.',
+    explanation:
+      'The controller must wait for the session timeout. Meanwhile the leader keeps appending records that no follower will ever get.',
+    inject: (faults, leader) => faults.isolate(leader),
+    repair: (faults) => faults.healNetwork(),
+  },
+};
 
 export const failoverLesson: Lesson = {
   takeaway:
-    'Replicas fence the old leader before they report their logs, and the controller elects from those reports, so the new leader has every acknowledged record.',
+    'Replicas fence the old leader before they report their logs, and the controller elects from those reports. The new leader therefore has every record that was acknowledged at acks=all or semi-sync.',
   async play(stage) {
-    const { story, claims, recording } = stage;
-    const cluster = await stage.cluster();
-    const { client, target } = cluster;
-    await cluster.createTopic();
-    const { leader } = await cluster.roles();
-    const sampler = new PartitionSampler(cluster, recording);
-    stage.onClose(() => sampler.stop());
-    const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 2 });
-    stage.onClose(() => writer.stop());
-    story.chapter('One partition has three replicas. A producer sends every 2 ms at acks=all.');
+    const { story, claims, recording, choices } = stage;
+    const acks = choices['acks'] as Acks;
+    const failure = failures[choices['failure'] as keyof typeof failures];
+    const sessionMs = Number(choices['session-ms']);
+    const cluster = await stage.cluster({
+      hasProxies: failure === failures.isolation,
+      settings: { 'session-ms': String(sessionMs) },
+    });
+    // The leader is not the active controller, so the fault needs only one kind of election.
+    const controller = await cluster.activeController();
+    const replicas = [...cluster.othersThan(controller), controller];
+    await cluster.client.admin.createTopic({ name: cluster.target.topic, assignment: [replicas] });
+    const { id: leader } = await cluster.leader();
+    const writer = cluster.writer({ acks, everyMs: 2, series: `acks=${acks}` });
+    // The first writes are slow, because they open connections and warm up the processes.
     await writer.waitForAcks(300);
-    const before = await client.admin.describeTopic(target.topic);
-    const epoch = before.partitions[0]?.leaderEpoch ?? 0;
+    story.chapter(
+      `Node ${leader} leads a partition with three replicas. A producer sends every 2 ms at acks=${acks}.`,
+    );
+    await writer.waitForAcks(400);
     writer.takeLongestGapMs();
 
-    story.chapter(`Node ${leader.id} leads in epoch ${epoch}. Its process is killed (SIGKILL).`);
-    story.explain(
-      'The kernel closes the connections, so the failure is detected immediately. The controller commits a new leader epoch with no leader. Each replica that applies it stops accepting records from the old leader, and reports its verified epoch and stored end offset. The highest report wins.',
-    );
-    recording.mark('fault', `node ${leader.id} killed`);
-    await leader.kill('SIGKILL');
+    story.chapter(failure.chapter);
+    story.explain(failure.explanation);
+    await failure.inject(cluster.faults, leader);
+    const election = await waitForElection(cluster);
     await writer.waitForAcks(300);
     const gapMs = writer.takeLongestGapMs();
-    const election = await waitForElection(client, target, epoch);
-    story.step(`Acknowledgements resumed after ${gapMs.toFixed(0)} ms.`);
-    for (const report of election.reports) {
-      const result = report.node === election.leader ? ' It was elected.' : '';
-      story.observe(
-        `Node ${report.node} reported verified epoch ${report.epoch}, stored end ${report.end}.${result}`,
-      );
-    }
-
-    story.chapter(`Node ${leader.id} restarts as a follower and catches up.`);
-    leader.start();
-    await until(
-      () => cluster.leader(3),
-      () => true,
-      'all three are in sync again',
+    story.observe(
+      `The producer went ${formatMs(gapMs)} without an acknowledgement. ${describePhases(cluster)}`,
     );
+
+    story.chapter('The old leader returns as a follower, and catches up.');
+    await failure.repair(cluster.faults, leader);
+    await cluster.leader(3);
     await writer.waitForAcks(100);
     await writer.stop();
-    await sampler.stop();
 
-    const { acknowledged } = await verifyReplicas(claims, cluster, { load: writer.history });
-    story.step(`${acknowledged} records were acknowledged; every replica was read to its end.`);
-    claims.equals('The producer saw {failed send}.', writer.failed, 0);
-    claims.atMost('The longest wait between acknowledgements was {} ms.', gapMs, maxGapMs);
-    claims.atLeast('The new leader took over in epoch {}.', election.epoch, epoch + 1);
+    recording.figure('Stall', formatMs(gapMs));
+    await checkRecords(stage, cluster, writer);
+    claims.atMost(
+      'The longest wait between acknowledgements was {} ms.',
+      gapMs,
+      maxRecoveryMs + (failure === failures.crash ? 0 : sessionMs),
+    );
+    claims.atLeast('The new leader took over in epoch {}.', election.leaderEpoch, 2);
+    const winner = election.candidates.find(({ node }) => node === election.leader);
     claims.equals(
       'The new leader had the best report: highest verified epoch, then longest stored log.',
-      election.leader,
-      election.best,
+      winner !== undefined &&
+        election.candidates.every((rival) => compareCandidates(winner, rival) <= 0),
+      true,
     );
   },
 };
+
+async function waitForElection(cluster: LessonCluster): Promise<Election> {
+  const elections = () => cluster.recorder.find('election', partition);
+  await cluster.waitUntil('the election', () => elections().length > 0);
+  return elections()[0] as Election;
+}
+
+function describePhases({ recorder }: LessonCluster): string {
+  const [failover] = recorder.failovers();
+  if (failover === undefined) return '';
+  const parts = failover.phases.map(({ name, endMs }, index) => {
+    const startMs = failover.phases[index - 1]?.endMs ?? failover.atMs;
+    return `${formatMs(endMs - startMs)} ${name.toLowerCase()}`;
+  });
+  return `The failover spent ${formatList(parts)}.`;
+}
+
+async function checkRecords(
+  { story, claims, recording, choices }: Stage,
+  cluster: LessonCluster,
+  writer: SteadyWriter,
+): Promise<void> {
+  await cluster.audit();
+  const lost = cluster.recorder.find('audit', partition).flatMap((audit) => audit.lost);
+  story.step(
+    `The log is read back. Of ${writer.acknowledged} acknowledged records, it lacks ${lost.length || 'none'}.`,
+  );
+  recording.figure('Lost', lost.length);
+  recording.figure('Failed sends', writer.failed);
+  if (choices['acks'] !== 'leader') {
+    await verifyReplicas(claims, cluster, { load: writer.history });
+    claims.equals('The producer saw {failed send}.', writer.failed, 0);
+    return;
+  }
+  const { candidates } = await waitForElection(cluster);
+  const replicatedEnd = Math.max(...candidates.map(({ storedEnd }) => storedEnd));
+  const wasReplicated = ({ offset }: (typeof lost)[number]): boolean =>
+    (offset ?? 0) < replicatedEnd;
+  claims.equals(
+    'Every record that had reached a follower survived.',
+    lost.filter(wasReplicated).length,
+    0,
+  );
+  story.explain(
+    'At acks=leader, a record is at risk from its acknowledgement until a follower has it. That moment is so short that a crash often loses nothing. An isolated leader stretches it until its lease expires.',
+  );
+}

@@ -53,9 +53,10 @@ export const fencingLesson: Lesson = {
 
 /** Plays the takeover on a new topic, with a lock of the same name. */
 async function takeOver(stage: Stage, cluster: LessonCluster, topic: 'guarded' | 'unguarded') {
-  const { story, recording } = stage;
+  const { story } = stage;
   const { client, processes } = cluster;
   await client.admin.createTopic({ name: topic, partitions: 1, replicationFactor: 3 });
+  cluster.recorder.focus({ [`${topic}/0`]: '' });
   const program = packagePath('dist/broker/demo/lessons/fencing-worker.js');
   const worker = fork(program, [topic, String(ttlMs), ...processes.brokers], { execArgv: [] });
   stage.onClose(() => {
@@ -71,8 +72,10 @@ async function takeOver(stage: Stage, cluster: LessonCluster, topic: 'guarded' |
     `Worker A holds the lock with token ${await nextMessage()} and writes invoices 1 and 2.`,
   );
   worker.kill('SIGSTOP');
-  recording.mark('fault', 'worker A frozen');
-  story.step(`A is about to write invoice 3 when it is frozen (SIGSTOP). Its TTL is ${ttlMs} ms.`);
+  story.act(
+    'fault',
+    `A is about to write invoice 3 when it is frozen (SIGSTOP). Its TTL is ${ttlMs} ms.`,
+  );
 
   await using lock = await client.lock(topic);
   if (topic === 'guarded') await lock.fence(topic);
@@ -91,7 +94,9 @@ async function takeOver(stage: Stage, cluster: LessonCluster, topic: 'guarded' |
   worker.kill('SIGCONT');
   const lateWrite = await nextMessage();
   const log = await readLog(client, topic);
-  story.observe(`A wakes up and writes invoice 3: ${lateWrite}. The log reads ${formatLog(log)}.`);
+  story.observe(
+    `A wakes up and writes invoice 3. The result is "${lateWrite}", and the log reads ${formatLog(log)}.`,
+  );
   return { log, lateWrite };
 }
 

@@ -51,6 +51,7 @@ async function measureThroughput(
     config: { flush: 'os' },
   });
   await waitForLeader(client, bulk, 3);
+  cluster.recorder.focus({ 'bulk/0': '' });
   const producer = cluster.producer({ targetBatchBytes: 32_000 });
   const value = Buffer.alloc(bulkValueBytes, 'x');
   await Promise.all(Array.from({ length: bulkRecords }, () => producer.send({ ...bulk, value })));
@@ -64,9 +65,9 @@ async function measureThroughput(
     bulk,
     nodes.map(() => leader),
   );
-  story.step(`All three from the leader: ${(leaderRate / 1e3).toFixed(0)} KB/s.`);
+  story.step(`Reading from the leader, they get ${(leaderRate / 1e3).toFixed(0)} KB/s in total.`);
   const spreadRate = await readRate(client, bulk, nodes);
-  story.step(`One from each replica: ${(spreadRate / 1e3).toFixed(0)} KB/s.`);
+  story.step(`Reading from one replica each, they get ${(spreadRate / 1e3).toFixed(0)} KB/s.`);
   processes.network.heal();
   recording.bars('Total throughput of three readers', 'KB/s', [
     { label: 'all from the leader', value: leaderRate / 1e3 },
@@ -110,14 +111,15 @@ async function measureStaleness(
   leader: number,
 ): Promise<void> {
   const { story, claims, recording } = stage;
-  const { client, target, processes } = cluster;
+  const { client, target, faults } = cluster;
+  cluster.recorder.focus({ 'orders/0': '' });
   const [slow = 0, other = 0] = cluster.othersThan(leader);
-  const plot = recording.lines('Age of a record when it is read', 'ms');
+  const plot = recording.plot('Age of a record when it is read', 'ms');
   const meter = new AgeMeter(
     client,
     target,
     cluster.brokers.map(({ id }) => id),
-    (node, ms) => recording.point(plot, `node ${node}${node === leader ? ', leader' : ''}`, ms),
+    (node, ms) => plot(`node ${node}${node === leader ? ', leader' : ''}`, ms),
   );
   stage.onClose(() => meter.close());
   const agesFor = async (ms: number): Promise<(node: number) => number> => {
@@ -129,7 +131,7 @@ async function measureStaleness(
   const report = (age: (node: number) => number): void => {
     for (const node of [leader, other, slow])
       story.observe(
-        `Node ${node}${node === leader ? ' (leads)' : ''}: ${age(node).toFixed(0)} ms old.`,
+        `On node ${node}${node === leader ? ', the leader' : ''}, the median record is ${age(node).toFixed(0)} ms old when it is read.`,
       );
   };
   story.chapter(
@@ -141,11 +143,8 @@ async function measureStaleness(
   story.explain(
     'Reads stop at the high watermark, so even readers on the leader wait for the ISR. A follower learns the high watermark from the leader’s next message.',
   );
-  story.chapter(
-    `Replication from node ${leader} to node ${slow} is throttled to 10 KB/s, while 25 KB/s are written.`,
-  );
-  recording.mark('fault', `node ${slow} throttled`);
-  processes.network.slow(leader, slow, 10_000);
+  story.chapter('One follower can no longer keep up with the 25 KB/s that are written.');
+  faults.throttle(leader, slow, 10_000);
   await waitForLeader(client, target, 2);
   await agesFor(settleMs);
   const slowed = await agesFor(watchMs);
@@ -153,8 +152,8 @@ async function measureStaleness(
   story.explain(
     'Outside the ISR, the slow follower no longer delays the others. It still serves readers that accept stale data; a session that has seen newer records is sent to another replica.',
   );
-  story.chapter('The network is restored.');
-  processes.network.heal();
+  story.chapter('The follower catches up.');
+  faults.healNetwork();
   await waitForLeader(client, target, 3);
   await agesFor(settleMs);
   const healed = await agesFor(watchMs);

@@ -1,7 +1,5 @@
 /** Restarts every node in turn under load. Controlled shutdown ensures that no send fails. */
-import { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
-import { PartitionSampler } from '../partition-sampler.ts';
 import { verifyReplicas } from '../probes.ts';
 
 export const rollingLesson: Lesson = {
@@ -10,13 +8,10 @@ export const rollingLesson: Lesson = {
   async play(stage) {
     const { story, claims, recording } = stage;
     const cluster = await stage.cluster();
-    const { client, target } = cluster;
     await cluster.createTopic();
     await cluster.leader();
-    const sampler = new PartitionSampler(cluster, recording);
-    stage.onClose(() => sampler.stop());
-    const writer = new SteadyWriter(client, { topic: target.topic, everyMs: 5 });
-    stage.onClose(() => writer.stop());
+    const writer = cluster.writer({ everyMs: 5, series: 'acks=all' });
+    await writer.waitForAcks(100);
     story.chapter('Three nodes are running. A producer sends every 5 ms at acks=all.');
     await writer.waitForAcks(100);
     story.explain(
@@ -25,24 +20,21 @@ export const rollingLesson: Lesson = {
     const gaps: { label: string; value: number }[] = [];
     const pids = new Set<number>();
     for (const node of cluster.brokers) {
-      story.chapter(`Node ${node.id} is shut down and restarted.`);
+      story.chapter(`It is the turn of node ${node.id}.`);
       pids.add(node.pid);
       writer.takeLongestGapMs();
-      recording.mark('fault', `node ${node.id} stopped`);
-      await node.kill('SIGTERM');
-      node.start();
-      await node.ready();
+      await cluster.faults.shutDown(node.id);
+      await cluster.faults.restart(node.id);
       await cluster.leader(3);
       await writer.waitForAcks(20);
       const gapMs = writer.takeLongestGapMs();
       gaps.push({ label: `restart of node ${node.id}`, value: gapMs });
       story.step(
-        `Back in sync. The longest time without an acknowledgement: ${gapMs.toFixed(0)} ms.`,
+        `All three replicas are in sync again. The longest time without an acknowledgement was ${gapMs.toFixed(0)} ms.`,
       );
       pids.add(node.pid);
     }
     await writer.stop();
-    await sampler.stop();
     recording.bars('Longest time without an acknowledgement', 'ms', gaps);
     claims.equals('Every node was restarted once.', pids.size, 6);
     claims.equals('The producer saw {failed send}.', writer.failed, 0);

@@ -6,6 +6,7 @@ import { type Client, type ReaderOptions, Session } from '../../../client/index.
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
+import { formatList } from '../sentences.ts';
 
 const waitMs = 800;
 
@@ -15,7 +16,7 @@ export const routingLesson: Lesson = {
   async play(stage) {
     const { story, claims } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
-    const { target, processes } = cluster;
+    const { target, faults } = cluster;
     await cluster.createTopic({ 'replica.lag.time.max.ms': '500' });
     const leader = (await cluster.leader()).id;
     const [behind = 0, other = 0] = cluster.othersThan(leader);
@@ -33,7 +34,7 @@ export const routingLesson: Lesson = {
     const producer = cluster.producer({ session }, client);
     await producer.send({ ...target, value: 'old' });
     const fromFollower = await readNow(client, { ...target, readFrom: behind, session });
-    story.observe(`The client opened: ${[...new Set(dialled)].join(', ')}.`);
+    story.observe(`The client opened these connections: ${formatList([...new Set(dialled)])}.`);
     claims.equals('Writes went only to the leader.', nodesFor('produce'), [
       `produce to node ${leader}`,
     ]);
@@ -42,24 +43,26 @@ export const routingLesson: Lesson = {
     ]);
     claims.equals('The follower serves the record.', fromFollower, ['old']);
 
-    story.chapter(`Replication to node ${behind} is blocked, and newer records are written.`);
-    processes.network.hold(leader, behind);
+    story.chapter(`Node ${behind} falls behind while newer records are written.`);
+    faults.blockReplication(leader, [behind]);
     await producer.send({ ...target, value: 'middle' }, { acks: 'leader' });
     await waitForLeader(cluster.client, target, 2);
     await producer.send({ ...target, value: 'new' });
     const stale = await readNow(client, { ...target, readFrom: behind, level: 'any' });
-    story.step(`Read from node ${behind} without a token: ${stale.join(', ')}. That is stale.`);
+    story.step(
+      `Without a token, a read from node ${behind} returns only "${stale.join(', ')}". That is stale.`,
+    );
     const waiting = readNewest(client, { ...target, readFrom: behind, session });
     const early = await Promise.race([waiting, timeoutAfter(waitMs)]);
-    story.step(`The same read with the session token: ${early} after ${waitMs} ms.`);
+    story.step(`With the session token, the same read has returned ${early} after ${waitMs} ms.`);
     const elsewhere = await readNewest(client, { ...target, readFrom: 'nearest', session });
     story.step(`The same read from any replica returns "${elsewhere}" immediately.`);
     story.explain(
       'Every acknowledgement and every read advances the session token (partition, epoch, offset). A replica that is behind the token waits until it has caught up, or the client switches to an in-sync replica.',
     );
 
-    story.chapter('The network is restored.');
-    processes.network.heal();
+    story.chapter('The follower catches up.');
+    faults.healNetwork();
     const late = await waiting;
     story.step(`Node ${behind} has caught up and completes the waiting read: "${late}".`);
     await waitForLeader(cluster.client, target, 3);

@@ -20,11 +20,15 @@ interface Layout {
 }
 
 const layouts = {
-  alone: { topic: 'alone', description: '1 partition, 1 replica', assignment: [[1]] },
-  followed: { topic: 'followed', description: '1 partition, 3 replicas', assignment: [[1, 2, 3]] },
+  alone: { topic: 'alone', description: '1 partition and 1 replica', assignment: [[1]] },
+  followed: {
+    topic: 'followed',
+    description: '1 partition and 3 replicas',
+    assignment: [[1, 2, 3]],
+  },
   spread: {
     topic: 'spread',
-    description: '3 partitions, 3 replicas, 3 leaders',
+    description: '3 partitions, 3 replicas and 3 leaders',
     assignment: [
       [1, 2, 3],
       [2, 3, 1],
@@ -33,7 +37,7 @@ const layouts = {
   },
   crowded: {
     topic: 'crowded',
-    description: '3 partitions, 3 replicas, 1 leader',
+    description: '3 partitions, 3 replicas and 1 leader',
     assignment: [
       [1, 2, 3],
       [1, 3, 2],
@@ -60,9 +64,14 @@ export const scaleLesson: Lesson = {
     for (const { id } of cluster.brokers) processes.network.slow(clientNodeId, id, bytesPerSecond);
     const rate = new Map<string, number>();
     for (const layout of Object.values(layouts)) {
+      cluster.recorder.focus(
+        Object.fromEntries(
+          layout.assignment.map((_, partition) => [`${layout.topic}/${partition}`, '']),
+        ),
+      );
       const bytes = await writeRate(client, layout);
       rate.set(layout.topic, bytes);
-      story.step(`${layout.description}: ${(bytes / 1e3).toFixed(0)} KB/s acknowledged.`);
+      story.step(`With ${layout.description}, ${(bytes / 1e3).toFixed(0)} KB/s are acknowledged.`);
     }
     story.explain(
       'Every record of a partition goes through its leader, so only leaders on other nodes add capacity. This lesson limits client traffic only. On a real network, replication consumes bandwidth too.',

@@ -8,9 +8,9 @@ import { until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { ProcessNode } from '../../testing/process-node.ts';
 import type { Lesson } from '../lesson.ts';
 import { type ProbeResult, Probes } from '../probes.ts';
+import { formatMs, formatNodes } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
-const timeoutMs = 500;
 const strict = { topic: 'strict', partition: 0 } as const;
 const degradedGauge = 'highwater_partitions_semi_sync_degraded';
 const recovery = 'semi-sync-recovered';
@@ -20,9 +20,10 @@ export const semiSyncDegradeLesson: Lesson = {
   takeaway:
     'Degrading trades durability for availability. Every degraded write is flagged in its receipt, so the application always knows which guarantee it got.',
   async play(stage) {
-    const { story, recording } = stage;
+    const { story, choices } = stage;
+    const timeoutMs = Number(choices['timeout-ms']);
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
-    const { client, target, processes } = cluster;
+    const { client, target, faults } = cluster;
     const settings = { 'semi.sync.timeout.ms': timeoutMs };
     await cluster.createTopic({ ...settings, 'semi.sync.on.timeout': 'degrade' });
     const leader = await cluster.leader();
@@ -33,7 +34,7 @@ export const semiSyncDegradeLesson: Lesson = {
       config: settings,
     });
     await waitForLeader(client, strict, 3);
-    const [probes, strictProbes] = [new Probes(stage.recording), new Probes(stage.recording)];
+    const [probes, strictProbes] = [new Probes(cluster), new Probes(cluster)];
     const send = () => probes.send(client, target, { acks });
     const sendUntilNotDegraded = () =>
       until(
@@ -41,7 +42,10 @@ export const semiSyncDegradeLesson: Lesson = {
         ({ receipt }) => receipt?.isDegraded === false,
         'a semi-sync write that is not degraded',
       );
-    const plot = recording.lines('Acknowledgement latency', 'ms', 'steps');
+    cluster.recorder.focus({
+      'orders/0': 'degrades on a timeout',
+      'strict/0': 'fails on a timeout',
+    });
 
     story.chapter(
       'Two topics have three replicas. On a timeout, "orders" degrades and "strict" fails (the default).',
@@ -50,43 +54,40 @@ export const semiSyncDegradeLesson: Lesson = {
     await sendUntilNotDegraded();
     const normal = await send();
     await strictProbes.send(client, strict, { acks });
-    recording.point(plot, 'orders', normal.latencyMs);
-    story.step(`acks=semi-sync: stored by nodes ${normal.receipt?.storedBy.join(' and ') ?? ''}.`);
+    story.step(`A write at acks=semi-sync ${describe(normal)}.`);
 
-    story.chapter(`Replication from node ${leader.id} to both followers is blocked.`);
-    recording.mark('fault', 'followers cut off');
-    for (const id of followers) processes.network.hold(leader.id, id);
+    story.chapter('The leader loses both followers.');
+    faults.blockReplication(leader.id, followers);
     const degraded = await send();
-    recording.point(plot, 'orders', degraded.latencyMs);
-    story.step(
-      `orders: ${degraded.text} after ${degraded.latencyMs.toFixed(0)} ms, degraded, stored by node ${degraded.receipt?.storedBy.join(' and ') ?? ''} alone.`,
-    );
+    story.observe(`A write to "orders" ${describe(degraded)}.`);
     const gauge = await leader.metric(degradedGauge);
     const next = await send();
-    recording.point(plot, 'orders', next.latencyMs);
-    story.step(`The next write does not wait for the timeout: ${next.latencyMs.toFixed(0)} ms.`);
-    const failed = await strictProbes.send(client, strict, { acks, timeoutMs: 1_200 });
-    story.step(`strict: ${failed.text} after ${failed.latencyMs.toFixed(0)} ms.`);
+    story.step(`The next write does not wait for the timeout. It ${describe(next)}.`);
+    const failed = await strictProbes.send(client, strict, { acks, timeoutMs: timeoutMs + 700 });
+    story.observe(`A write to "strict" ${describe(failed)}.`);
     story.explain(
       'The failed write to "strict" may still be stored, so its outcome is maybe-written. MySQL’s semi-sync also degrades on a timeout, but without notifying clients. Here every receipt is flagged, the node logs an event, and a gauge rises.',
     );
 
-    story.chapter('The network is restored.');
-    processes.network.heal();
+    story.chapter('The followers return.');
+    faults.healNetwork();
     await waitForLeader(client, target, 3);
     const recovered = await sendUntilNotDegraded();
-    recording.point(plot, 'orders', recovered.latencyMs);
-    story.step(
-      `acks=semi-sync again: stored by nodes ${recovered.receipt?.storedBy.join(' and ') ?? ''}.`,
-    );
+    story.step(`A write to "orders" ${describe(recovered)}.`);
     await checkClaims(stage, leader, { normal, degraded, next, failed, recovered }, gauge);
   },
 };
 
+function describe({ phrase, receipt, latencyMs }: ProbeResult): string {
+  if (receipt === undefined) return phrase;
+  const flag = receipt.isDegraded ? ', and flagged as degraded' : '';
+  return `is acknowledged after ${formatMs(latencyMs)}, stored by ${formatNodes(receipt.storedBy)}${flag}`;
+}
+
 type Results = Record<'normal' | 'degraded' | 'next' | 'failed' | 'recovered', ProbeResult>;
 
 async function checkClaims(
-  { claims }: Stage,
+  { claims, recording, choices }: Stage,
   leader: ProcessNode,
   { normal, degraded, next, failed, recovered }: Results,
   gauge: number | undefined,
@@ -94,6 +95,14 @@ async function checkClaims(
   // The receipt may arrive before the log line does.
   const log = () => Promise.resolve(leader.log.join(''));
   const events = await until(log, (text) => text.includes(recovery), recovery).catch(log);
+  recording.figure('First degraded write', formatMs(degraded.latencyMs));
+  recording.figure('Next write', formatMs(next.latencyMs));
+  recording.bars('Time until each write was acknowledged', 'ms', [
+    { label: 'healthy', value: normal.latencyMs },
+    { label: 'first without followers', value: degraded.latencyMs },
+    { label: 'next without followers', value: next.latencyMs },
+    { label: 'recovered', value: recovered.latencyMs },
+  ]);
   const gaugeAfter = await leader.metric(degradedGauge);
   claims.equals(
     'With healthy followers, the write was not degraded.',
@@ -108,7 +117,11 @@ async function checkClaims(
   claims.equals('Only the leader stored the degraded write.', degraded.receipt?.storedBy ?? [], [
     leader.id,
   ]);
-  claims.atLeast('The leader waited {} ms before degrading.', degraded.latencyMs, timeoutMs - 50);
+  claims.atLeast(
+    'The leader waited {} ms before degrading.',
+    degraded.latencyMs,
+    Number(choices['timeout-ms']) - 50,
+  );
   claims.equals('The next write is degraded too.', next.receipt?.isDegraded ?? false, true);
   claims.equals(
     `The gauge ${degradedGauge} was 1 during the fault and 0 after it.`,

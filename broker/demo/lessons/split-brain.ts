@@ -5,7 +5,6 @@
 import { readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { PartitionSampler } from '../partition-sampler.ts';
 import { type ProbeResult, Probes } from '../probes.ts';
 import type { Stage } from '../stage.ts';
 
@@ -15,32 +14,32 @@ export const splitBrainLesson: Lesson = {
   takeaway:
     'Two nodes can both believe that they lead, but only one can complete an acks=all write, because the followers reject an old leader epoch.',
   async play(stage) {
-    const { story, recording } = stage;
+    const { story } = stage;
     const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
-    const { client, target, processes } = cluster;
+    const { client, target, faults } = cluster;
     await cluster.createTopic();
     const old = await cluster.leader();
     const others = cluster.othersThan(old.id);
-    const sampler = new PartitionSampler(cluster, recording);
-    stage.onClose(() => sampler.stop());
     const minority = await cluster.clientLimitedTo(old);
     const majority = await cluster.clientLimitedTo(...others.map((id) => cluster.node(id)));
-    const [minorityProbes, majorityProbes] = [
-      new Probes(stage.recording),
-      new Probes(stage.recording),
-    ];
+    const [minorityProbes, majorityProbes] = [new Probes(cluster), new Probes(cluster)];
     const before = await majorityProbes.send(client, target, { acks: 'all' });
+    await cluster.waitForFirstCommit(target);
 
-    story.chapter(`Node ${old.id}, the leader, is isolated together with one client.`);
-    recording.mark('fault', `node ${old.id} isolated`);
-    processes.network.isolate(old.id, [...others, processes.nodes.length]);
+    story.chapter(
+      `Node ${old.id} leads a partition with one committed record. Then the network splits, and one client stays on its side.`,
+    );
+    faults.isolate(old.id);
     const early = await minorityProbes.send(minority, target, {
       acks: 'leader',
       idempotent: false,
     });
-    story.step(`Isolated side, acks=leader: ${early.text}.`);
+    story.step(`On the isolated side, a write at acks=leader ${early.phrase}.`);
     story.explain(
       'The leader’s lease from the controllers has not expired yet, and acks=leader needs no other node. This record can be lost.',
+    );
+    story.step(
+      'The isolated client also sends a write at acks=all, which has to wait for the followers.',
     );
     const waiting = minorityProbes.send(minority, target, {
       acks: 'all',
@@ -52,25 +51,26 @@ export const splitBrainLesson: Lesson = {
       (leader) => leader !== old.id,
       'another leader',
     );
-    story.step(`The majority has elected node ${next}. Clients now write to both sides.`);
+    story.observe(`Nodes ${old.id} and ${next} now both believe that they lead.`);
     const served = await majorityProbes.send(majority, target, { acks: 'all' });
-    story.step(`Majority side, acks=all: ${served.text}.`);
+    story.step(`On the majority’s side, a write at acks=all ${served.phrase}.`);
     const atAll = await waiting;
-    story.step(`Isolated side, acks=all: ${atAll.text}.`);
+    story.step(`On the isolated side, the write at acks=all ${atAll.phrase}.`);
     const late = await minorityProbes.send(minority, target, {
       acks: 'leader',
       timeoutMs: 1_500,
       idempotent: false,
     });
-    story.step(`Isolated side, acks=leader, after the lease expired: ${late.text}.`);
+    story.step(
+      `The old leader’s lease has expired, so its next write at acks=leader ${late.phrase}.`,
+    );
     story.explain(
       'Without a majority of the controllers, the lease expires and acks=leader writes are rejected. acks=all writes cannot complete either: the old leader’s ISR still includes the other replicas, and they reject its epoch.',
     );
 
-    story.chapter('The network is restored.');
-    processes.network.heal();
+    story.chapter('The two sides meet again.');
+    faults.healNetwork();
     await waitForLeader(client, target, 3);
-    await sampler.stop();
     const results = { before, early, atAll, late, served };
     await checkClaims(stage, cluster, { old: old.id, next, results });
   },
@@ -94,7 +94,6 @@ async function checkClaims(
   for (const { id } of cluster.brokers) {
     const found = await readReplica(client, target, id);
     const texts = found.map(({ value }) => value.toString());
-    story.observe(`Node ${id} holds: ${texts.join(' | ')}`);
     // The majority side wrote `00000000 all` before the isolation and `00000001 all` during it.
     nodesWithLostRecord += texts.some((text) => text.endsWith(' leader')) ? 1 : 0;
     claims.equals(`Node ${id} holds exactly the two records acknowledged at acks=all.`, texts, [
@@ -103,7 +102,7 @@ async function checkClaims(
     ]);
   }
   story.step(
-    `The record that the isolated leader acknowledged at acks=leader is now on ${nodesWithLostRecord} nodes. That is the risk of this level.`,
+    `Every replica is read back. The record that the isolated leader acknowledged at acks=leader is on ${nodesWithLostRecord || 'none'} of them. That is the risk of this level.`,
   );
   recording.bars('Time until each write completed or failed', 'ms', [
     { label: 'isolated, acks=leader, lease held', value: results.early.latencyMs },

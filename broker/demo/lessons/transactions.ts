@@ -30,7 +30,7 @@ export const transactionsLesson: Lesson = {
   takeaway:
     'Exactly once does not mean that the work runs once. It means that the output and the input offset commit together, and that readers skip every other attempt.',
   async play(stage) {
-    const { story, claims, recording } = stage;
+    const { story, claims } = stage;
     const cluster = await stage.cluster();
     const { client } = cluster;
     await client.admin.createTopic({ name: 'transfers', partitions: 1, replicationFactor: 3 });
@@ -56,9 +56,8 @@ export const transactionsLesson: Lesson = {
     const ledger = new Ledger(stage, cluster, 'transactional');
     const during = await ledger.crashProcessor();
     const coordinator = await findCoordinator(client);
-    await cluster.node(coordinator).kill('SIGKILL');
-    recording.mark('fault', `coordinator ${coordinator} killed`);
-    story.step(`Node ${coordinator}, which coordinates the transaction, is killed too.`);
+    story.step(`Node ${coordinator} coordinates the transaction, and crashes too.`);
+    await cluster.faults.kill(coordinator);
     const { state } = await client.transactions.describe(transactionalId);
     story.observe(`Another node loads ${transactionsTopic} and finds the transaction ${state}.`);
     const after = await ledger.resume();
@@ -110,19 +109,20 @@ class Ledger {
 
   /** Kills the first processor in mid-transfer, and returns what readers then see. */
   async crashProcessor(): Promise<Entry[]> {
-    const { story, recording } = this.#stage;
+    const { story } = this.#stage;
     await this.#cluster.client.admin.createTopic({
       name: this.#topic,
       partitions: 2,
       replicationFactor: 3,
     });
+    this.#cluster.recorder.focus({ [`${this.#topic}/0`]: 'Alice', [`${this.#topic}/1`]: 'Bob' });
     const processor = this.#startProcessor(String(interruptedTransfer));
     const exited = new AbortController();
     processor.once('exit', () => exited.abort());
     await once(processor, 'message', { signal: exited.signal });
     processor.kill('SIGKILL');
-    recording.mark('fault', 'processor killed');
-    story.step(
+    story.act(
+      'fault',
       `The processor debits Alice for transfer ${interruptedTransfer} and is killed before it credits Bob.`,
     );
     return this.#observeAfter(interruptedTransfer - 1);

@@ -1,7 +1,7 @@
 /**
  * The web console of `highwater dev`: one loopback address that keeps working while nodes are
  * killed and restarted. It proxies API requests to a live node, or to the one that the user
- * selected, and executes the console's fault-injection buttons.
+ * selected, and executes the console's fault-injection buttons and lessons.
  */
 import {
   createServer,
@@ -9,9 +9,11 @@ import {
   request as openRequest,
   type ServerResponse,
 } from 'node:http';
-import type { ControlsResponse, NodeAction } from '../../../proto/console/messages.ts';
+import type { FactsResponse, LessonsResponse } from '../../../proto/console/lessons.ts';
+import type { ControlsResponse, FaultMark, NodeAction } from '../../../proto/console/messages.ts';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { RequestFields } from '../../console/request-fields.ts';
 import {
   rejectOtherSites,
   requireLoopbackHost,
@@ -29,6 +31,34 @@ export interface ConsoleProxy {
   close(): Promise<void>;
 }
 
+/** Runs the lessons of the console's Lessons page, one at a time. */
+export interface LessonHost {
+  list(): LessonsResponse;
+  /** Returns the ID of the run. */
+  start(lesson: string, choices: Readonly<Record<string, string>>): string;
+  /** The facts that a run has recorded, from this index on. */
+  facts(run: string, from: number): FactsResponse;
+  /** Resolves once the running lesson, if any, has removed its processes and files. */
+  cancel(): Promise<void>;
+}
+
+interface ConsoleExtras {
+  /** Enables sample traffic, which is sent to these addresses. */
+  readonly brokers?: readonly string[];
+  readonly lessons?: LessonHost | undefined;
+}
+
+interface Backend {
+  readonly control: ClusterControl;
+  readonly relay: NodeRelay;
+  readonly sample: SampleTraffic | undefined;
+  readonly lessons: LessonHost | undefined;
+  /** The latest actions on nodes, oldest first. */
+  readonly faults: FaultMark[];
+}
+
+const maxFaults = 50;
+
 const actions: readonly NodeAction[] = [
   'kill',
   'pause',
@@ -39,18 +69,18 @@ const actions: readonly NodeAction[] = [
   'restart',
 ];
 
-/** Listens on loopback. Port 0 picks a free port. With `brokers`, it offers sample traffic. */
+/** Listens on loopback. Port 0 picks a free port. */
 export async function startConsoleProxy(
   control: ClusterControl,
   port: number,
-  brokers?: readonly string[],
+  { brokers, lessons }: ConsoleExtras = {},
 ): Promise<ConsoleProxy> {
-  const relay = new NodeRelay(control);
   const sample = brokers && new SampleTraffic(brokers);
+  const backend: Backend = { control, relay: new NodeRelay(control), sample, lessons, faults: [] };
   // A pipelined response gets no close event while it is queued, and would leak its upstream
   // stream.
   const listener = serializePerConnection((request, response) => {
-    handleRequest(control, relay, sample, request, response).catch((error: unknown) =>
+    handleRequest(backend, request, response).catch((error: unknown) =>
       sendJsonError(response, error),
     );
   });
@@ -67,15 +97,13 @@ export async function startConsoleProxy(
     async close() {
       const closed = new Promise((resolve) => server.close(resolve));
       server.closeAllConnections();
-      await Promise.all([closed, sample?.stop()]);
+      await Promise.all([closed, sample?.stop(), lessons?.cancel()]);
     },
   };
 }
 
 async function handleRequest(
-  control: ClusterControl,
-  relay: NodeRelay,
-  sample: SampleTraffic | undefined,
+  { control, relay, sample, lessons, faults }: Backend,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
@@ -84,6 +112,12 @@ async function handleRequest(
   const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
   if (pathname.startsWith('/api/')) rejectOtherSites(headers);
   if (method === 'POST') requireSameOrigin(request);
+  if (lessons !== undefined && pathname.startsWith('/api/lessons'))
+    return sendJson(
+      response,
+      200,
+      await serveLessons(lessons, `${method} ${pathname}`, searchParams),
+    );
   if (method === 'POST' && sample !== undefined && pathname.startsWith('/api/sample/')) {
     await controlSample(sample, pathname.slice('/api/sample/'.length));
     return sendJson(response, 200, {});
@@ -91,13 +125,18 @@ async function handleRequest(
   if (method === 'POST' && !pathname.startsWith(actionsPath)) {
     const { id, action } = parseAction(pathname);
     if (action === 'kill' || action === 'pause') relay.failOverFrom(id);
+    const timestampMs = Date.now();
     await control.act(id, action);
+    faults.push({ timestampMs, node: id, action });
+    faults.splice(0, faults.length - maxFaults);
     return sendJson(response, 200, {});
   }
   if (pathname === '/api/controls')
     return sendJson(response, 200, {
       nodes: control.nodes(),
       sample: sample?.view,
+      faults,
+      hasLessons: lessons !== undefined,
     } satisfies ControlsResponse);
   if (pathname.startsWith('/api/')) {
     const via = searchParams.get('via');
@@ -112,6 +151,29 @@ async function handleRequest(
     return relay.forward(via === null ? undefined : Number(via), upstream, response);
   }
   sendConsoleFile(pathname, request, response);
+}
+
+async function serveLessons(
+  lessons: LessonHost,
+  route: string,
+  query: URLSearchParams,
+): Promise<object> {
+  const fields = new RequestFields(query);
+  switch (route) {
+    case 'GET /api/lessons':
+      return lessons.list();
+    case 'GET /api/lessons/facts':
+      return lessons.facts(fields.required('run'), fields.integer('from'));
+    case 'POST /api/lessons/start': {
+      const choices = [...query].filter(([name]) => name !== 'lesson');
+      return { run: lessons.start(fields.required('lesson'), Object.fromEntries(choices)) };
+    }
+    case 'POST /api/lessons/cancel':
+      await lessons.cancel();
+      return {};
+    default:
+      throw new HighwaterError('INVALID_REQUEST', `unknown lesson request: ${route}`);
+  }
 }
 
 /** The command is `stop`, or the acks level to start with. */

@@ -7,6 +7,7 @@ import {
   exitCodes,
   UsageError,
 } from '../../../client/cli/command.ts';
+import { defaultBrokers } from '../../../client/cli/default-brokers.ts';
 import type { Output } from '../../../client/cli/output.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseAddress } from '../../../proto/model/node-settings.ts';
@@ -16,7 +17,7 @@ import { Cluster } from '../cluster.ts';
 import { FaultProxy } from '../faults/fault-proxy.ts';
 import { ProcessNode } from '../process-node.ts';
 import { InProcessControl, ProcessControl } from './cluster-control.ts';
-import { startConsoleProxy } from './console-proxy.ts';
+import { type LessonHost, startConsoleProxy } from './console-proxy.ts';
 import {
   type DevLayout,
   type DevNode,
@@ -28,7 +29,15 @@ import {
 
 const readyTimeoutMs = 60_000;
 
-export const devCommand: Command = {
+/** Without `lessons`, the web console has no Lessons page. */
+export function createDevCommand(lessons?: LessonHost): Command {
+  return {
+    ...usage,
+    run: (context) => (context.has('processes') ? runProcesses : runInProcess)(context, lessons),
+  };
+}
+
+const usage: Omit<Command, 'run'> = {
   isService: true,
   options: [
     {
@@ -53,18 +62,16 @@ export const devCommand: Command = {
     },
   ],
   examples: ['highwater dev', 'highwater dev --processes --data ./data', 'highwater dev --nodes 1'],
-  run: (context) => (context.has('processes') ? runProcesses(context) : runInProcess(context)),
 };
 
-async function runInProcess(context: CommandContext): Promise<number> {
+async function runInProcess(context: CommandContext, lessons?: LessonHost): Promise<number> {
   const startMs = performance.now();
   await using cluster = await startInProcess(context);
   if (cluster === undefined) return exitCodes.ok;
-  const proxy = await startConsoleProxy(
-    new InProcessControl(cluster),
-    cluster.consolePort,
-    cluster.brokers,
-  ).catch((caught: unknown) => {
+  const proxy = await startConsoleProxy(new InProcessControl(cluster), cluster.consolePort, {
+    brokers: cluster.brokers,
+    lessons,
+  }).catch((caught: unknown) => {
     const data = context.option('data');
     throw (
       portInUseError(caught, data === undefined ? 'a temporary directory' : resolve(data)) ?? caught
@@ -105,7 +112,7 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
   }
 }
 
-async function runProcesses(context: CommandContext): Promise<number> {
+async function runProcesses(context: CommandContext, lessons?: LessonHost): Promise<number> {
   const directory = resolve(context.option('data') ?? './data');
   const count = nodeCount(context);
   const port = await firstPort(context, directory);
@@ -119,7 +126,7 @@ async function runProcesses(context: CommandContext): Promise<number> {
   try {
     const cluster = await startProcesses(layout, directory);
     try {
-      return await serveProcesses(context, layout, cluster);
+      return await serveProcesses(context, layout, cluster, lessons);
     } finally {
       await cluster.stop();
     }
@@ -134,6 +141,7 @@ async function serveProcesses(
   { output, signal }: CommandContext,
   layout: DevLayout,
   { nodes, network }: DevProcesses,
+  lessons?: LessonHost,
 ): Promise<number> {
   const startMs = performance.now();
   const ready = Promise.all(nodes.map((node) => node.ready(readyTimeoutMs))).then(
@@ -142,11 +150,10 @@ async function serveProcesses(
   );
   const first = await Promise.race([...nodes.map(whenExited), whenAborted(signal), ready]);
   if (first !== 'ready') return reportStartFailure(output, first);
-  const proxy = await startConsoleProxy(
-    new ProcessControl(nodes, network),
-    layout.consolePort,
-    layout.nodes.map((node) => node.grpc),
-  );
+  const proxy = await startConsoleProxy(new ProcessControl(nodes, network), layout.consolePort, {
+    brokers: layout.nodes.map((node) => node.grpc),
+    lessons,
+  });
   printBanner(output, {
     consoleUrl: proxy.address,
     brokers: layout.nodes.map((node) => node.grpc),
@@ -204,9 +211,10 @@ interface Banner {
 }
 
 function printBanner(output: Output, { consoleUrl, brokers, ms }: Banner): void {
-  const [first = ''] = brokers;
-  // CLI commands need no --brokers for the default port.
-  const brokersFlag = first === `127.0.0.1:${defaultClientPort}` ? '' : ` --brokers ${first}`;
+  // Naming several nodes keeps the commands working after one is killed.
+  const named = brokers.slice(0, defaultBrokers.length);
+  const isDefault = named.every((address, index) => address === defaultBrokers[index]);
+  const brokersFlag = isDefault ? '' : ` --brokers ${named.join()}`;
   output.print(`Console    ${consoleUrl}`);
   output.print(`Brokers    ${brokers.join(' ')}`);
   output.print(
@@ -214,12 +222,12 @@ function printBanner(output: Output, { consoleUrl, brokers, ms }: Banner): void 
   );
   output.print('');
   output.print('Try, in another terminal:');
-  output.print(`  npx highwater topic create orders --partitions 3${brokersFlag}`);
+  output.print(`  npx highwater topic create orders --partitions 3 --if-not-exists${brokersFlag}`);
   output.print(`  seq 1 1000 | npx highwater produce orders${brokersFlag}`);
   output.print(`  npx highwater consume orders --from earliest${brokersFlag}`);
   output.print('');
   output.print(
-    'Or start sample traffic in the web console, and kill a node. Press Ctrl-C to stop the cluster.',
+    'Or open the web console to kill a node or run a lesson. Press Ctrl-C to stop the cluster.',
   );
   if (output.isJson) output.value({ consoleUrl, brokers });
 }

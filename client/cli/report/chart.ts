@@ -15,7 +15,7 @@ export interface Series {
 /** A labelled vertical line. */
 export interface Mark {
   readonly x: number;
-  readonly kind: 'fault' | 'election' | 'refusal' | 'phase';
+  readonly kind: 'fault' | 'phase';
   readonly label: string;
 }
 

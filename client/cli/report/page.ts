@@ -14,7 +14,7 @@ export const chartStyle = `${colors}
 svg text{font:12px system-ui,sans-serif;fill:var(--dim)}svg .title{font-size:14px;font-weight:600}svg .title,svg .label{fill:var(--ink)}
 .paper{fill:var(--paper)}.grid{stroke:var(--rule)}.range{stroke:var(--ink);fill:none}.bar,.dot{fill:currentColor}
 .line{fill:none;stroke:currentColor;stroke-width:2;stroke-linejoin:round}.dashed .line{stroke-dasharray:5 3}
-.fault{color:var(--bad)}.election{color:var(--good)}.refusal{color:var(--c3)}.phase{color:var(--dim)}
+.fault{color:var(--bad)}.phase{color:var(--dim)}
 .mark line{stroke:currentColor;stroke-dasharray:4 3}.mark text{fill:currentColor;stroke:var(--paper);stroke-width:4;paint-order:stroke}`;
 
 const pageStyle = `${chartStyle}
@@ -24,8 +24,7 @@ h1{font-size:1.5rem;margin-bottom:.2rem}h2{font-size:1.15rem;margin-top:2.2rem}s
 td,th{padding:.3rem .8rem .3rem 0;border-top:1px solid var(--rule);vertical-align:top}
 .figure{white-space:nowrap;text-align:right;font-variant-numeric:tabular-nums}th.figure{white-space:normal}
 .good{color:var(--good)}.bad{color:var(--bad)}.dim{color:var(--dim)}
-.notice{border-left:4px solid var(--c1);padding:.2rem .8rem;overflow-wrap:anywhere}.notice.bad{border-color:var(--bad)}
-tr.chapter td{font-weight:600}tr.event td{color:var(--dim);font-size:.9em}tr.explanation td{font-style:italic}`;
+.notice{border-left:4px solid var(--c1);padding:.2rem .8rem;overflow-wrap:anywhere}.notice.bad{border-color:var(--bad)}`;
 
 /** Escapes text for use in HTML and SVG, including attribute values. */
 export function escapeHtml(text: string): string {

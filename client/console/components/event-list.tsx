@@ -33,7 +33,9 @@ export function EventList({
 
 function EventItem({ last, count, subjects }: EventGroup) {
   const tone = eventTone(last);
-  const subject = count === 1 ? last.subject : `${subjects[0] ?? ''} and ${count - 1} more`;
+  // Internal topics are hidden by default, so name one of the user's.
+  const named = subjects.find((name) => !name.startsWith('__')) ?? subjects[0];
+  const subject = count === 1 ? last.subject : `${named ?? ''} and ${count - 1} more`;
   const details = Object.entries(last.details).filter(([, value]) => value !== '');
   if (count > 1)
     details.unshift(['subjects', subjects.join(', ') + (count > subjects.length ? ' …' : '')]);

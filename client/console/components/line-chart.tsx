@@ -1,7 +1,9 @@
-/** A time series chart with a filled line and, optionally, a dashed one. */
-import { useEffect, useRef } from 'preact/hooks';
-import UPlot from 'uplot';
+/** A live chart of the last few minutes, on which the cluster's faults are marked. */
+import type { NodeAction } from '../../../proto/console/messages.ts';
+import { formatKnown } from '../core/format.ts';
 import { windowMs } from '../core/time-window.ts';
+import { store } from '../store.ts';
+import { type ChartMark, TimeChart } from './time-chart.tsx';
 
 interface ChartProps<Sample> {
   readonly title: string;
@@ -13,110 +15,51 @@ interface ChartProps<Sample> {
   readonly minRange: number;
 }
 
-const height = 150;
+const actionMarks: Readonly<Record<NodeAction, readonly [ChartMark['kind'], string]>> = {
+  kill: ['fault', 'killed'],
+  pause: ['fault', 'paused'],
+  isolate: ['fault', 'isolated'],
+  slow: ['fault', 'slowed'],
+  resume: ['recovery', 'resumed'],
+  heal: ['recovery', 'healed'],
+  restart: ['recovery', 'restarted'],
+};
 
-export function LineChart<Sample extends { readonly timestampMs: number }>(
-  props: ChartProps<Sample>,
-) {
-  const { title, samples, lines, format } = props;
-  const box = useRef<HTMLDivElement>(null);
-  const plot = useRef<UPlot | undefined>(undefined);
+export function LineChart<Sample extends { readonly timestampMs: number }>({
+  samples,
+  lines,
+  ...props
+}: ChartProps<Sample>) {
   const last = samples.at(-1);
-  useEffect(() => {
-    const element = box.current;
-    if (element === null) return undefined;
-    const created = new UPlot(plotOptions(props, element.clientWidth), [[], [], []], element);
-    const resize = new ResizeObserver(() =>
-      created.setSize({ width: element.clientWidth, height }),
-    );
-    resize.observe(element);
-    plot.current = created;
-    return () => {
-      resize.disconnect();
-      created.destroy();
-    };
-  }, []);
-  useEffect(() => {
-    if (samples.length < 2) return;
-    const columns = Object.values(lines).map((read) =>
-      samples.map((sample) => read(sample) ?? null),
-    );
-    plot.current?.setData([samples.map(({ timestampMs }) => timestampMs / 1_000), ...columns]);
-  }, [last]);
+  const [firstMs, lastMs] = [samples[0]?.timestampMs ?? 0, last?.timestampMs ?? 0];
   return (
-    <figure class="panel figure">
-      <figcaption>
-        <h2>{title}</h2>
-        {Object.entries(lines).map(([name, read], index) => {
-          const value = last && read(last);
-          return (
-            <span key={name} class="key">
-              <i
-                class={index === 0 ? 'key-solid' : 'key-dashed'}
-                data-colour={`--series-${index + 1}`}
-              />
-              {name} {value === undefined ? '–' : format(value)}
-            </span>
-          );
-        })}
-      </figcaption>
-      <div class="chart" ref={box} data-waiting={samples.length < 2} />
-    </figure>
+    <TimeChart
+      {...props}
+      lines={Object.entries(lines).map(([name, read]) => ({
+        name,
+        note: formatKnown(last && read(last), props.format),
+        points: samples.map((sample) => [sample.timestampMs, read(sample) ?? null]),
+      }))}
+      marks={faultMarks()}
+      rangeMs={[Math.min(firstMs, lastMs - windowMs(lastMs - firstMs)), lastMs]}
+      clock="wall"
+    />
   );
 }
 
-/** The colour is read on every draw, so that the chart follows the theme. */
-function color(name: string, alpha = ''): () => string {
-  return () => getComputedStyle(document.documentElement).getPropertyValue(name).trim() + alpha;
-}
-
-function plotOptions<Sample>(
-  { lines, format, minRange }: ChartProps<Sample>,
-  width: number,
-): UPlot.Options {
-  const axis = { stroke: color('--muted'), font: '11px system-ui', ticks: { show: false } };
-  const formatTick = (seconds: number): string =>
-    new Date(seconds * 1_000).toTimeString().slice(0, 8);
-  return {
-    width,
-    height,
-    legend: { show: false },
-    cursor: { show: false },
-    padding: [8, 28, 0, 0],
-    scales: {
-      x: {
-        range: (_plot, min, max) => [
-          Math.min(min, max - windowMs((max - min) * 1_000) / 1_000),
-          max,
-        ],
-      },
-      y: { range: (_plot, _min, max) => [0, Math.max(max * 1.1, minRange)] },
-    },
-    axes: [
-      {
-        ...axis,
-        grid: { show: false },
-        space: 90,
-        size: 24,
-        values: (_plot, ticks) => ticks.map(formatTick),
-      },
-      {
-        ...axis,
-        grid: { stroke: color('--line'), width: 1 },
-        size: 62,
-        space: 36,
-        values: (_plot, ticks) => ticks.map(format),
-      },
-    ],
-    series: [
-      {},
-      ...Object.keys(lines).map((label, index) => ({
-        label,
-        stroke: color(`--series-${index + 1}`),
-        width: 2,
-        points: { show: false },
-        ...(index === 0 ? { fill: color('--series-1', '22') } : { dash: [6, 4] }),
-      })),
-    ],
-  };
+/** `highwater dev` knows the faults that it injected. Elsewhere, a fence is the first sign of one. */
+function faultMarks(): ChartMark[] {
+  const { faults } = store.controls;
+  if (faults === undefined)
+    return store.cluster.events
+      .filter(({ kind }) => kind === 'broker-fenced')
+      .map(({ timestampMs, subject }) => ({
+        atMs: timestampMs,
+        kind: 'fault',
+        label: `${subject} fenced`,
+      }));
+  return faults.map(({ timestampMs, node, action }) => {
+    const [kind, verb] = actionMarks[action];
+    return { atMs: timestampMs, kind, label: `node ${node} ${verb}` };
+  });
 }

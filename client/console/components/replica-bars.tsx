@@ -6,7 +6,12 @@
 import type { PartitionView } from '../core/cluster-state.ts';
 import { formatCount, plural } from '../core/format.ts';
 import { chooseScale, type OffsetScale, scalePosition } from '../core/offset-scale.ts';
-import { partitionProgress, replicaRole, roleLabels } from '../core/partition-health.ts';
+import {
+  partitionProgress,
+  recordsBehind,
+  replicaRole,
+  roleLabels,
+} from '../core/partition-health.ts';
 import { store } from '../store.ts';
 
 /** Chooses the scale for a partition, and remembers it so that it changes smoothly. */
@@ -94,7 +99,7 @@ function ariaLabel(view: PartitionView): string {
   if (progress === undefined) return 'no offsets reported yet';
   const { logEnd, watermark } = progress;
   const replicas = view.row.replicas.map((node) => {
-    const behind = logEnd - (view.replicas.get(node)?.storedEnd ?? logEnd);
+    const behind = recordsBehind(view, node);
     return `node ${node} ${roleLabel(view, node)}${behind > 0 ? `, ${plural(behind, 'record')} behind` : ''}`;
   });
   return [

@@ -66,10 +66,20 @@ export function eventTone({ kind, details }: EventRow): EventTone {
  * Whether the event names the partition, or is a summary or node event that may involve it. Topic
  * names contain no spaces, so they cannot be mistaken for `broker 2`.
  */
-export function mayAffect({ subject }: EventRow, partition: string): boolean {
-  return (
-    subject === partition || isSummarySubject(subject) || /^(broker|controller) /.test(subject)
-  );
+export function mayAffect({ subject, details }: EventRow, partition: string): boolean {
+  if (isSummarySubject(subject)) return mayList(details['partitions'], partition);
+  return subject === partition || /^(broker|controller) /.test(subject);
+}
+
+/** Looks for a partition in a list such as `orders/0-2+5, audit/3`, which may have been cut short. */
+function mayList(list: string | undefined, partition: string): boolean {
+  if (list === undefined || /…| more topics$/.test(list)) return true;
+  const [topic, number] = partition.split('/');
+  const entry = list.split(', ').find((text) => text.startsWith(`${topic}/`)) ?? '';
+  return (entry.split('/')[1]?.split('+') ?? []).some((range) => {
+    const [from = 0, to = from] = range.split('-').map(Number);
+    return Number(number) >= from && Number(number) <= to;
+  });
 }
 
 /** Turns `leader-elected` into "Leader elected". */

@@ -1,4 +1,5 @@
 /** Derives a partition's health, offsets and replica roles for display. */
+import type { PartitionRow } from '../../../proto/console/messages.ts';
 import type { ClusterState, PartitionView, ReplicaProgress } from './cluster-state.ts';
 
 export type Health = 'leaderless' | 'under-min-isr' | 'under-replicated' | 'in-sync';
@@ -43,9 +44,19 @@ export function uncommittedCount(view: PartitionView): number {
   return progress === undefined ? 0 : Math.max(0, progress.logEnd - progress.watermark);
 }
 
+/** How many of the leader's records a follower has not stored yet. A leader is never behind. */
+export function recordsBehind(view: PartitionView, node: number): number {
+  const storedEnd = view.replicas.get(node)?.storedEnd;
+  if (node === view.row.leader || storedEnd === undefined) return 0;
+  return Math.max(0, (partitionProgress(view)?.logEnd ?? 0) - storedEnd);
+}
+
 export type ReplicaRole = 'leader' | 'in-sync' | 'eligible' | 'out';
 
-export function replicaRole({ row }: PartitionView, node: number): ReplicaRole {
+export function replicaRole(
+  { row }: { readonly row: Pick<PartitionRow, 'leader' | 'isr' | 'elr'> },
+  node: number,
+): ReplicaRole {
   if (row.leader === node) return 'leader';
   if (row.isr.includes(node)) return 'in-sync';
   return row.elr.includes(node) ? 'eligible' : 'out';

@@ -102,6 +102,36 @@ export function GroupsPage() {
   );
 }
 
+/** The groups that are assigned partitions of a topic, or have committed offsets in it. */
+export function TopicGroups({ topic }: { readonly topic: string }) {
+  const resource = useResource<GroupsResponse>('/api/groups');
+  const inTopic = (group: GroupView): GroupView => ({
+    ...group,
+    partitions: group.partitions.filter((row) => row.topic === topic),
+  });
+  return (
+    <Panel title="Consumer groups">
+      <Loaded resource={resource}>
+        {({ count, groups }) => (
+          <>
+            <DataTable
+              columns={groupColumns.filter(({ title }) => title !== 'Topics')}
+              rows={groups.map(inTopic).filter(({ partitions }) => partitions.length > 0)}
+              rowKey={({ group }) => group}
+              empty={count > groups.length ? 'None found.' : 'No group reads this topic.'}
+            />
+            {count > groups.length && (
+              <p class="pager muted">
+                Only the first {groups.length} of {plural(count, 'group')} were searched.
+              </p>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Panel>
+  );
+}
+
 export function GroupPage({ group }: { readonly group: string }) {
   const resource = useResource<GroupView>(withQuery('/api/group', { group }));
   const { data, reload } = resource;

@@ -2,6 +2,7 @@
 import { useEffect } from 'preact/hooks';
 import { EventList } from '../components/event-list.tsx';
 import { Empty, HealthPill, Page, Panel, Tile } from '../components/layout.tsx';
+import { LeadershipStrip } from '../components/leadership-strip.tsx';
 import { LineChart } from '../components/line-chart.tsx';
 import {
   isReporting,
@@ -9,12 +10,16 @@ import {
   nextScale,
   ReplicaBars,
   roleLabel,
-  spanStyle,
 } from '../components/replica-bars.tsx';
 import type { PartitionView } from '../core/cluster-state.ts';
 import { mayAffect } from '../core/event-groups.ts';
 import { formatCompact, formatCount } from '../core/format.ts';
-import { partitionHealth, partitionProgress, uncommittedCount } from '../core/partition-health.ts';
+import {
+  partitionHealth,
+  partitionProgress,
+  recordsBehind,
+  uncommittedCount,
+} from '../core/partition-health.ts';
 import { windowLabels, windowMs } from '../core/time-window.ts';
 import { href } from '../route.ts';
 import { store } from '../store.ts';
@@ -103,9 +108,11 @@ function Facts({ view }: Props) {
 
 function LabelledBars({ view }: Props) {
   const scale = nextScale(view);
-  const end = partitionProgress(view)?.logEnd ?? 0;
   const lag = (node: number): string => {
-    const behind = end - (view.replicas.get(node)?.storedEnd ?? 0);
+    const replica = view.replicas.get(node);
+    if (replica === undefined) return 'no log yet';
+    if (node === view.row.leader) return `log ends at ${formatCount(replica.logEnd)}`;
+    const behind = recordsBehind(view, node);
     return behind > 0 ? `${formatCount(behind)} behind` : 'caught up';
   };
   return (
@@ -130,44 +137,23 @@ function LabelledBars({ view }: Props) {
   );
 }
 
-/** Each replica has a lane: thick while it led, thin while it was in the ISR, otherwise dotted. */
 function LeadershipHistory({ view }: Props) {
   const { timestampMs } = store.cluster;
   const periods = store.history.periods.get(view.key) ?? [];
   const shownMs = windowMs(timestampMs - (periods[0]?.fromMs ?? timestampMs));
-  const position = (ms: number): number => Math.max(0, 1 - (timestampMs - ms) / shownMs);
-  const leaders = periods
-    .map(({ leader }) => leader ?? 'none')
-    .filter((node, index, all) => node !== all[index - 1]);
   return (
-    <div
-      class="strip"
-      role="img"
-      aria-label={`Recent leaders, in order: ${leaders.join(', ')}`}
-      data-stale={!store.isHealthKnown}
+    <LeadershipStrip
+      replicas={view.row.replicas}
+      periods={periods}
+      fromMs={timestampMs - shownMs}
+      toMs={timestampMs}
+      isStale={!store.isHealthKnown}
     >
-      {view.row.replicas.map((node) => (
-        <div key={node} class="strip-lane">
-          <span>node {node}</span>
-          <div class="strip-track">
-            {periods.map(({ fromMs, leader, isr }, index) => (
-              <i
-                key={fromMs}
-                class={`band band-${leader === node ? 'leads' : isr.includes(node) ? 'in-sync' : 'out'}`}
-                style={spanStyle(
-                  position(fromMs),
-                  position(periods[index + 1]?.fromMs ?? timestampMs),
-                )}
-              />
-            ))}
-          </div>
-        </div>
-      ))}
       <div class="strip-axis">
         {windowLabels(shownMs).map((label) => (
           <span key={label}>{label}</span>
         ))}
       </div>
-    </div>
+    </LeadershipStrip>
   );
 }

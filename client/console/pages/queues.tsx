@@ -77,6 +77,31 @@ const settingColumns: readonly Column<QueueView['settings']>[] = [
   },
 ];
 
+export function TopicQueues({ topic }: { readonly topic: string }) {
+  const resource = useResource<QueuesResponse>(withQuery('/api/queues', { topic }));
+  return (
+    <Panel title="Queues">
+      <Loaded resource={resource}>
+        {({ count, queues }) => (
+          <>
+            <DataTable
+              columns={queueColumns}
+              rows={queues}
+              rowKey={({ name }) => name}
+              empty="No queue takes jobs from this topic."
+            />
+            {count > queues.length && (
+              <p class="pager muted">
+                Showing the first {queues.length} of {count}.
+              </p>
+            )}
+          </>
+        )}
+      </Loaded>
+    </Panel>
+  );
+}
+
 export function QueuesPage() {
   const filter = queryValue('filter').trim();
   const resource = useResource<QueuesResponse>(withQuery('/api/queues', { filter }));

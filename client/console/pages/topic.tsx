@@ -1,4 +1,4 @@
-/** The detail page of a topic: its records, partitions and settings, and changes to them. */
+/** The detail page of a topic: its records, partitions, consumers and settings, and changes to them. */
 import { useState } from 'preact/hooks';
 import type { SettingView, UsageResponse, WrittenView } from '../../../proto/console/messages.ts';
 import { post } from '../api.ts';
@@ -12,13 +12,20 @@ import { RecordBrowser } from '../records/record-browser.tsx';
 import { useResource } from '../requests.ts';
 import { href } from '../route.ts';
 import { store } from '../store.ts';
+import { TopicGroups } from './groups.tsx';
+import { TopicQueues } from './queues.tsx';
 
 interface Props {
   readonly topic: string;
 }
 
 const parent = ['Topics', '#/topics'] as const;
-const tabs = { records: 'Records', partitions: 'Partitions', settings: 'Settings' };
+const tabs = {
+  records: 'Records',
+  partitions: 'Partitions',
+  consumers: 'Groups and queues',
+  settings: 'Settings',
+};
 
 export function TopicPage({
   topic,
@@ -73,6 +80,8 @@ export function TopicPage({
       </nav>
       {tab === 'records' && <RecordBrowser key={produced} topic={topic} partition={partition} />}
       {tab === 'partitions' && <PartitionTable partitions={partitions} />}
+      {tab === 'consumers' && <TopicGroups topic={topic} />}
+      {tab === 'consumers' && <TopicQueues topic={topic} />}
       {tab === 'settings' && <Settings topic={topic} />}
     </Page>
   );

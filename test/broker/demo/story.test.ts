@@ -1,6 +1,5 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Claims } from '../../../broker/demo/claims.ts';
 import { Recording } from '../../../broker/demo/recording.ts';
 import { detectStyle, Story, wrapText } from '../../../broker/demo/story.ts';
 import { createOutput } from '../../../client/cli/output.ts';
@@ -26,7 +25,7 @@ describe('demo terminal output', () => {
     const { story, lines } = createStory(60, false);
     story.chapter('begins');
     story.explain('because');
-    story.verdict(new Claims(), 'take this');
+    story.verdict({ outcome: 'holds', claims: [], text: 'take this' });
     expect(lines.join('')).not.toContain('\u001b');
   });
 
@@ -59,21 +58,23 @@ describe('demo terminal output', () => {
 
   it('ends a failed verdict by stating that the claim does not hold', () => {
     const { story, lines } = createStory(80, false);
-    const claims = new Claims();
-    claims.equals('lost', 1, 0);
-    story.verdict(claims, 'take this');
+    const claims = [{ claim: 'Nothing was lost.', observed: '1', expected: '0', holds: false }];
+    story.verdict({ outcome: 'fails', claims, text: '' });
     expect(lines.at(-1)).toBe('The claim does not hold.');
     expect(lines.join('\n')).toContain('1 (expected 0)');
   });
 
-  it("prints the lesson's conclusion only if all its checks pass", () => {
-    const { story, lines } = createStory(80, false);
-    const claims = new Claims();
-    claims.equals('lost', 0, 0);
-    story.verdict(claims, 'nothing was lost');
-    expect(lines.at(-1)).toBe('Takeaway: nothing was lost');
-    claims.equals('doubled', 1, 0);
-    story.verdict(claims, 'nothing was lost');
-    expect(lines.at(-1)).toBe('The claim does not hold.');
+  it('tells the same event on several partitions once, in order of time, and none from the setup', () => {
+    const { story, lines } = createStory(120, false);
+    story.event(-1, ['event', 'Setup.']);
+    story.chapter('Begin.');
+    story.event(30, ['election', 'Elected.'], 'orders/1');
+    story.event(20, ['loss', 'Fenced.']);
+    story.event(40, ['election', 'Elected.'], 'orders/0');
+    story.step('End.');
+    expect(lines.slice(2, -1)).toEqual([
+      '  0.02 s ▼ Fenced.',
+      '  0.04 s ★ orders/0 and orders/1: Elected.',
+    ]);
   });
 });

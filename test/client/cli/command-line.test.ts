@@ -137,7 +137,15 @@ describe('runCommandLine', () => {
   });
 
   it('rejects invalid options of the demo command before starting the demo', async () => {
-    for (const line of ['demo all --stay', 'demo isr --times 2 --stay', 'demo all --record a.html'])
+    for (const line of [
+      'demo all --stay',
+      'demo isr --times 2 --stay',
+      'demo all --record a.html',
+      'demo isr --with min-isr',
+      'demo isr --with min-isr=9',
+      'demo isr --with min-isr=1,2 --stay',
+      'demo all --with acks=all',
+    ])
       expect(await run(...line.split(' '))).toMatchObject({ code: 2, out: '' });
     const { code, out, err } = await run('demo', 'isr', '--record', '/dev/null/isr.html');
     expect({ code, out }).toEqual({ code: 1, out: '' });

@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
-import { devCommand } from '../../../../broker/testing/dev/dev-command.ts';
+import { createDevCommand } from '../../../../broker/testing/dev/dev-command.ts';
 import { devLayout } from '../../../../broker/testing/dev/layout.ts';
 import { runCommand } from '../../../../client/cli/command-line.ts';
 import { connect } from '../../../../client/connect.ts';
@@ -31,7 +31,7 @@ function runDev(data: string, ...args: string[]) {
   const stop = new AbortController();
   const host = { out: sink('out'), err: sink('err'), signal: stop.signal, environment: {} };
   const code = runCommand(
-    { name: 'dev', summary: '', ...devCommand },
+    { name: 'dev', summary: '', ...createDevCommand() },
     ['--data', data, ...args],
     host,
   );
@@ -108,7 +108,7 @@ describe('highwater dev data directory', () => {
       once() {},
     };
     const host = { out: sink, err: sink, signal: AbortSignal.abort(), environment: {} };
-    const command = { name: 'dev', summary: '', ...devCommand };
+    const command = { name: 'dev', summary: '', ...createDevCommand() };
     return `${await runCommand(command, [...args, '--data', root], host)} ${output}`;
   }
 

@@ -22,6 +22,21 @@ describe('console event timeline', () => {
     expect(shown).toEqual(['orders/0', 'broker 3', 'controller 1', many]);
   });
 
+  it.each([
+    ['audit/3, orders/0-2+5', true],
+    ['orders/1', true],
+    ['orders/0+2-10, reorders/1', false],
+    ['audit/1', false],
+    ['audit/1 and 7 more topics', true],
+  ])('includes a summary of %s in the history of orders/1: %s', (partitions, isIncluded) => {
+    const summary = {
+      ...event(1),
+      subject: summarySubject(30, 'audit/3'),
+      details: { partitions },
+    };
+    expect(mayAffect(summary, 'orders/1')).toBe(isIncluded);
+  });
+
   it('labels an ISR change as growing or shrinking', () => {
     const details = { before: '1,2,3', isr: '1,2' };
     expect(formatEventKind({ ...event(1), kind: 'isr-changed', details })).toBe('ISR shrank');

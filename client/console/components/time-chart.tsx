@@ -1,0 +1,188 @@
+/** A chart of series over time, with labelled marks. The first line is filled, the second dashed. */
+import { useEffect, useRef } from 'preact/hooks';
+import UPlot from 'uplot';
+
+export interface ChartLine {
+  readonly name: string;
+  /** Shown after the name in the legend. */
+  readonly note?: string;
+  /** In order of time. A null value leaves a gap. */
+  readonly points: readonly (readonly [ms: number, value: number | null])[];
+}
+
+/** A vertical line. `now` is the position of a replay, and has no label. */
+export interface ChartMark {
+  readonly atMs: number;
+  readonly kind: 'fault' | 'recovery' | 'now';
+  readonly label: string;
+}
+
+interface Props {
+  readonly title: string;
+  readonly lines: readonly ChartLine[];
+  readonly marks: readonly ChartMark[];
+  readonly rangeMs: readonly [from: number, to: number];
+  /** Whether times are epoch milliseconds, or count from the start of a lesson. */
+  readonly clock: 'wall' | 'elapsed';
+  readonly format: (value: number) => string;
+  /** The y axis always extends to at least this value. */
+  readonly minRange: number;
+}
+
+const height = 150;
+const markColors = { fault: '--bad-text', recovery: '--good-text', now: '--mark' };
+
+export function TimeChart(props: Props) {
+  const { title, lines, marks, rangeMs, minRange } = props;
+  const box = useRef<HTMLDivElement>(null);
+  const plot = useRef<UPlot | undefined>(undefined);
+  const latest = useRef(props);
+  latest.current = props;
+  const names = lines.map(({ name }) => name).join();
+  const isEmpty = lines.every(({ points }) => points.length < 2);
+  useEffect(() => {
+    const element = box.current;
+    if (element === null) return undefined;
+    const options = plotOptions(() => latest.current, element.clientWidth);
+    const created = new UPlot(options, [[], ...lines.map(() => [])], element);
+    const resize = new ResizeObserver(() =>
+      created.setSize({ width: element.clientWidth, height }),
+    );
+    resize.observe(element);
+    plot.current = created;
+    return () => {
+      resize.disconnect();
+      created.destroy();
+    };
+  }, [names]);
+  // The canvas does not follow the theme by itself.
+  const theme = color('--text')();
+  useEffect(() => {
+    if (isEmpty) return;
+    const tables = lines.map(
+      ({ points }): UPlot.AlignedData => [
+        points.map(([ms]) => ms),
+        points.map(([, value]) => value),
+      ],
+    );
+    plot.current?.setData(UPlot.join(tables));
+  }, [
+    names,
+    theme,
+    rangeMs[1],
+    minRange,
+    lines[0]?.points.length,
+    marks.map(({ atMs }) => atMs).join(),
+  ]);
+  const marked = marks
+    .filter(({ atMs, label }) => label !== '' && atMs >= rangeMs[0])
+    .map(({ label }) => label);
+  return (
+    <figure class="panel figure">
+      <figcaption>
+        <h2>{title}</h2>
+        {lines.map(({ name, note }, index) => (
+          <span key={name} class="key">
+            <i
+              class={index === 1 ? 'key-dashed' : 'key-solid'}
+              data-colour={`--series-${index + 1}`}
+            />
+            {name} {note}
+          </span>
+        ))}
+      </figcaption>
+      <div
+        class="chart"
+        ref={box}
+        data-waiting={isEmpty}
+        role="img"
+        aria-label={[title, ...marked].join('; ')}
+      />
+    </figure>
+  );
+}
+
+/** The colour is read on every draw, so that the chart follows the theme. */
+function color(name: string, alpha = ''): () => string {
+  return () => getComputedStyle(document.documentElement).getPropertyValue(name).trim() + alpha;
+}
+
+function plotOptions(current: () => Props, width: number): UPlot.Options {
+  const { lines, format, clock } = current();
+  const formatTime = (ms: number): string =>
+    clock === 'wall' ? new Date(ms).toTimeString().slice(0, 8) : `${ms / 1_000} s`;
+  const axis = { stroke: color('--muted'), font: '11px system-ui', ticks: { show: false } };
+  return {
+    width,
+    height,
+    ms: 1,
+    legend: { show: false },
+    cursor: { show: false },
+    padding: [8, 28, 0, 0],
+    hooks: { draw: [(plot) => drawMarks(plot, current().marks)] },
+    scales: {
+      x: { time: clock === 'wall', range: () => [...current().rangeMs] },
+      y: { range: (_plot, _min, max) => [0, Math.max(max * 1.1, current().minRange)] },
+    },
+    axes: [
+      {
+        ...axis,
+        grid: { show: false },
+        space: clock === 'wall' ? 90 : 50,
+        size: 24,
+        values: (_plot, ticks) => ticks.map(formatTime),
+      },
+      {
+        ...axis,
+        grid: { stroke: color('--line'), width: 1 },
+        size: 62,
+        space: 36,
+        values: (_plot, ticks) => ticks.map(format),
+      },
+    ],
+    series: [
+      {},
+      ...lines.map(({ name }, index) => ({
+        label: name,
+        stroke: color(`--series-${index + 1}`),
+        width: 2,
+        points: { show: false },
+        ...(index === 0 && { fill: color('--series-1', '22') }),
+        ...(index === 1 && { dash: [6, 4] }),
+      })),
+    ],
+  };
+}
+
+/** Labels take turns on this many rows, so that close ones do not overlap. */
+const labelRows = 5;
+
+function drawMarks(plot: UPlot, marks: readonly ChartMark[]): void {
+  const { ctx, bbox } = plot;
+  const scale = UPlot.pxRatio;
+  let row = 0;
+  ctx.save();
+  ctx.font = `600 ${11 * scale}px system-ui`;
+  ctx.textBaseline = 'top';
+  for (const { atMs, kind, label } of marks) {
+    const x = Math.round(plot.valToPos(atMs, 'x', true));
+    if (!(x >= bbox.left && x <= bbox.left + bbox.width + 1)) continue;
+    const top = bbox.top + (label === '' ? 0 : (row++ % labelRows) * 14 * scale);
+    ctx.fillStyle = ctx.strokeStyle = color(markColors[kind])();
+    ctx.lineWidth = scale;
+    ctx.setLineDash(kind === 'now' ? [] : [4 * scale, 3 * scale]);
+    ctx.beginPath();
+    ctx.moveTo(x, top);
+    ctx.lineTo(x, bbox.top + bbox.height);
+    ctx.stroke();
+    const fitsRight = x + ctx.measureText(label).width < bbox.left + bbox.width;
+    const textX = x + (fitsRight ? 5 : -5) * scale;
+    ctx.textAlign = fitsRight ? 'left' : 'right';
+    ctx.setLineDash([]);
+    ctx.lineWidth = 3 * scale;
+    ctx.strokeStyle = color('--surface')();
+    ctx.strokeText(label, textX, top);
+    ctx.fillText(label, textX, top);
+  }
+  ctx.restore();
+}

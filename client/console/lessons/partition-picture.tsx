@@ -1,0 +1,271 @@
+/**
+ * Draws one moment of a partition: each replica's log coloured by leader epoch, what the producer
+ * has been told, and the election if there is one.
+ */
+import type { Candidate } from '../../../proto/console/lessons.ts';
+import { type Column, DataTable } from '../components/data-table.tsx';
+import { type Parent, Pill } from '../components/layout.tsx';
+import { spanStyle } from '../components/replica-bars.tsx';
+import { formatCount, plural } from '../core/format.ts';
+import { type OffsetScale, scalePosition } from '../core/offset-scale.ts';
+import { replicaRole, roleLabels } from '../core/partition-health.ts';
+import { epochRanges, type PartitionScene, type ReplicaScene, sceneScale } from '../core/replay.ts';
+
+interface Props {
+  readonly scene: PartitionScene;
+  readonly scale: OffsetScale;
+}
+
+const epochColors = 4;
+/** With up to this many offsets on the scale, the records are drawn one by one. */
+const maxCells = 40;
+
+export function PartitionPicture({
+  scene,
+  isWhole,
+  isCompact,
+}: {
+  /** Set if other partitions are drawn too. */
+  readonly isCompact: boolean;
+  readonly scene: PartitionScene;
+  readonly isWhole: boolean;
+}) {
+  const { name, caption, state, election } = scene;
+  const { leader, leaderEpoch, isr, minInsyncReplicas } = state;
+  const scale = sceneScale(scene, isWhole);
+  const isBelowMinimum = isr.length < minInsyncReplicas;
+  const isrTone = isBelowMinimum ? 'bad' : isr.length < state.replicas.length ? 'warn' : 'good';
+  return (
+    <section class="picture" aria-label={name} data-partition={name}>
+      <div class="card-head">
+        <h3>{name}</h3>
+        <span class="muted">{caption}</span>
+        <div class="actions">
+          <Pill tone={leader === null ? 'bad' : 'good'}>
+            {leader === null ? 'no leader' : `leader ${leader}`} · epoch {leaderEpoch}
+          </Pill>
+          <Pill tone={isrTone}>
+            ISR {isr.toSorted((a, b) => a - b).join(', ') || 'empty'}
+            {isBelowMinimum && ` · below the minimum of ${minInsyncReplicas}`}
+          </Pill>
+        </div>
+      </div>
+      {scene.replicas.map((replica) => (
+        <ReplicaRow key={replica.node} scene={scene} scale={scale} replica={replica} />
+      ))}
+      {scene.acknowledged && <ProducerRow scene={scene} scale={scale} />}
+      <OffsetAxis scale={scale} />
+      {election && (
+        <ElectionCard election={election} leaderEpoch={leaderEpoch} isCompact={isCompact} />
+      )}
+    </section>
+  );
+}
+
+function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: ReplicaScene }) {
+  const { node, condition, log, truncation } = replica;
+  const role = replicaRole({ row: scene.state }, node);
+  const isSilent = ['killed', 'stopped', 'frozen', 'starting'].includes(condition);
+  const isDeposed = !isSilent && role !== 'leader' && typeof log?.leadingEpoch === 'number';
+  const span = (from: number, to: number) => spanOf(scale, from, to);
+  return (
+    <div class="log-row" data-replica={node} data-end={log?.logEnd}>
+      <div class="log-name">
+        <span>
+          <b>
+            {role === 'leader' && '★ '}Node {node}
+          </b>{' '}
+          {condition !== 'running' && (
+            <Pill tone={condition === 'starting' ? 'warn' : 'bad'}>{condition}</Pill>
+          )}
+        </span>
+        <span class={isDeposed ? 'bad' : 'muted'}>
+          {isDeposed ? 'still believes it leads' : roleLabels[role]}
+        </span>
+      </div>
+      <Lane scale={scale} kind={`lane-${role}${isSilent ? ' lane-silent' : ''}`}>
+        {log && (
+          <>
+            {epochRanges(log).map(({ epoch, from, to }) => (
+              <i
+                key={epoch}
+                class={`epoch epoch-${epoch % epochColors}`}
+                data-epoch={epoch}
+                style={span(from, to)}
+              >
+                <span>epoch {epoch}</span>
+              </i>
+            ))}
+            <i class="bar-uncommitted" style={span(log.watermark, log.logEnd)} />
+            <i class="bar-unstored" style={span(log.storedEnd, log.logEnd)} />
+            <i class="bar-watermark" style={{ left: span(log.watermark, 0).left }} />
+          </>
+        )}
+        {truncation && <i class="bar-truncated" style={span(truncation.from, truncation.to)} />}
+      </Lane>
+      <div class="log-offsets">
+        {log && (
+          <span>
+            {isSilent ? 'last seen at' : 'ends at'} <b>{formatCount(log.logEnd)}</b>
+          </span>
+        )}
+        {truncation ? (
+          <span class="bad">truncated at {formatCount(truncation.from)}</span>
+        ) : (
+          log && (
+            <span>
+              watermark <b>{formatCount(log.watermark)}</b>
+            </span>
+          )
+        )}
+      </div>
+    </div>
+  );
+}
+
+function ProducerRow({ scene: { acknowledged, lost }, scale }: Props) {
+  return (
+    <div class="log-row log-producer">
+      <div class="log-name">
+        <b>Producer</b>
+      </div>
+      <Lane scale={scale} kind="">
+        {acknowledged?.ranges.map(([from, to], index) => (
+          <i key={index} class="bar-acknowledged" style={spanOf(scale, from, to)} />
+        ))}
+        {lost.map(
+          ({ offset }) =>
+            offset !== null && (
+              <i
+                key={offset}
+                class="bar-lost"
+                data-lost={offset}
+                style={spanOf(scale, offset, offset + 1)}
+              />
+            ),
+        )}
+      </Lane>
+      <div class="log-offsets">
+        <span>
+          <b>{formatCount(acknowledged?.count ?? 0)}</b> acked
+          {lost.length > 0 && <b class="bad">, {formatCount(lost.length)} lost</b>}
+        </span>
+      </div>
+    </div>
+  );
+}
+
+function Lane({
+  scale,
+  kind,
+  children,
+}: Parent & { readonly scale: OffsetScale; readonly kind: string }) {
+  const width = scale.to - scale.from;
+  return (
+    <div class={`lane ${kind}`} aria-hidden="true">
+      {children}
+      {width <= maxCells && (
+        <div class="lane-cells" style={{ backgroundSize: `${100 / width}% 100%` }} />
+      )}
+    </div>
+  );
+}
+
+/** Labels single records at their centre, and otherwise five evenly spaced offsets. */
+function OffsetAxis({ scale }: Pick<Props, 'scale'>) {
+  const width = scale.to - scale.from;
+  const step = width <= 12 ? 1 : Math.ceil(width / 5);
+  const offsets = Array.from(
+    { length: Math.ceil(width / step) },
+    (_, index) => scale.from + index * step,
+  );
+  return (
+    <div class="log-row log-axis" aria-hidden="true">
+      <span>offset</span>
+      <div data-centred={step === 1}>
+        {offsets.map((offset, index) => (
+          <span key={index} style={spanOf(scale, offset, offset + step)}>
+            {formatCount(offset)}
+          </span>
+        ))}
+      </div>
+    </div>
+  );
+}
+
+function ElectionCard({
+  election: { candidates, result },
+  leaderEpoch,
+  isCompact,
+}: {
+  readonly isCompact: boolean;
+  readonly election: NonNullable<PartitionScene['election']>;
+  readonly leaderEpoch: number;
+}) {
+  const sorted = candidates.toSorted((a, b) => a.node - b.node);
+  const columns: Column<Candidate>[] = [
+    { title: 'Candidate', cell: ({ node }) => `Node ${node}` },
+    { title: 'Verified epoch', cell: ({ verifiedEpoch }) => verifiedEpoch },
+    { title: 'Log ends at', cell: ({ storedEnd }) => formatCount(storedEnd) },
+    {
+      title: 'Result',
+      cell: ({ node, isSuspect }) =>
+        node === result?.leader ? (
+          <Pill tone="good">★ elected</Pill>
+        ) : isSuspect ? (
+          'may have lost data'
+        ) : (
+          '–'
+        ),
+    },
+  ];
+  return (
+    <div class="election">
+      <p>
+        <b>Election for epoch {leaderEpoch}.</b>{' '}
+        {result
+          ? `Node ${result.leader} wins. ${result.explanation}`
+          : `The controller is waiting, with ${plural(candidates.length, 'report')} sent so far.`}
+      </p>
+      {isCompact && (
+        <p class="muted">
+          {sorted
+            .map(
+              ({ node, verifiedEpoch, storedEnd }) =>
+                `Node ${node} reported epoch ${verifiedEpoch} and offset ${formatCount(storedEnd)}.`,
+            )
+            .join(' ')}
+        </p>
+      )}
+      {!isCompact && sorted.length > 0 && (
+        <DataTable columns={columns} rows={sorted} rowKey={({ node }) => node} empty="" />
+      )}
+    </div>
+  );
+}
+
+export function PictureLegend({ epochs }: { readonly epochs: readonly number[] }) {
+  const keys = [
+    ...epochs.map((epoch) => [`epoch-${epoch % epochColors}`, `written in epoch ${epoch}`]),
+    ['key-uncommitted', 'above its watermark'],
+    ['key-unstored', 'in memory only'],
+    ['key-line', 'high watermark'],
+    ['bar-truncated', 'truncated'],
+    ['bar-acknowledged', 'acknowledged'],
+    ['bar-lost', 'acknowledged, but lost'],
+  ];
+  return (
+    <p class="legend">
+      {keys.map(([kind, label]) => (
+        <span key={label} class="key">
+          <i class={kind} />
+          {label}
+        </span>
+      ))}
+    </p>
+  );
+}
+
+function spanOf(scale: OffsetScale, from: number, to: number) {
+  return spanStyle(scalePosition(scale, from), scalePosition(scale, to));
+}

@@ -1,0 +1,65 @@
+import { describe, expect, it } from 'vitest';
+import { playbackRate, Replay } from '../../../../client/console/core/replay.ts';
+import type { Fact } from '../../../../proto/console/lessons.ts';
+import { election, failoverFacts, lostRecord } from '../../../support/lesson-facts.ts';
+
+function sceneAt(atMs: number, facts = failoverFacts) {
+  // Facts arrive from several processes, in any order.
+  const [scene] = new Replay(facts.toReversed()).sceneAt(atMs);
+  if (scene === undefined) throw new Error(`there is no partition at ${atMs} ms`);
+  return scene;
+}
+
+describe('replay of a lesson', () => {
+  it('shows the latest fact about each replica, and nothing from the future', () => {
+    const logEnds = (atMs: number) => sceneAt(atMs).replicas.map(({ log }) => log?.logEnd);
+    expect([50, 299, 300].map(logEnds)).toEqual([
+      [undefined, 1, 1],
+      [2, 1, 1],
+      [1, 1, 1],
+    ]);
+    expect([99, 100].map((atMs) => sceneAt(atMs).replicas[0]?.condition)).toEqual([
+      'running',
+      'killed',
+    ]);
+    expect([299, 300].map((atMs) => sceneAt(atMs).replicas[0]?.truncation?.from)).toEqual([
+      undefined,
+      1,
+    ]);
+  });
+
+  it('collects the reports of an election, and keeps its result until the next chapter', () => {
+    const candidates = (atMs: number) => sceneAt(atMs).election?.candidates.map(({ node }) => node);
+    expect([129, 130, 135, 140, 200].map(candidates)).toEqual([
+      undefined,
+      [],
+      [3],
+      [3, 2],
+      undefined,
+    ]);
+    expect(sceneAt(199).election?.result).toEqual(election);
+  });
+
+  it('marks a record as lost from the election of a leader that lacks it', () => {
+    expect([149, 150].map((atMs) => sceneAt(atMs).lost)).toEqual([[], [lostRecord]]);
+  });
+
+  it('ignores an old state of the partition that a lagging node reports late', () => {
+    const late = { ...failoverFacts[0], atMs: 160 } as Fact;
+    expect(sceneAt(170, [...failoverFacts, late]).state.leader).toBe(2);
+  });
+
+  it('starts at the first chapter, and can stop at each of two simultaneous steps', () => {
+    const twin: Fact = { kind: 'narration', atMs: 200, style: 'step', text: 'At the same time.' };
+    const replay = new Replay([...failoverFacts, twin]);
+    expect(replay.startMs).toBe(10);
+    expect(replay.steps.map(({ atMs }) => replay.stepAt(atMs))).toEqual([0, 1, 2]);
+  });
+
+  it('slows a short step down, and never plays faster than it happened', () => {
+    const late: Fact = { kind: 'narration', atMs: 60_000, style: 'step', text: 'Much later.' };
+    const replay = new Replay([...failoverFacts, late]);
+    expect(playbackRate(replay, 0)).toBeLessThan(0.25);
+    expect(playbackRate(replay, 1)).toBe(1);
+  });
+});
