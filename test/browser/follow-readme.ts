@@ -1,0 +1,132 @@
+/** Does what the README tells a new user to do, with its own commands and code. */
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { transform } from 'esbuild';
+import { Kafka, logLevel } from 'kafkajs';
+import type { Browser, Page } from 'playwright-core';
+import { expect } from 'vitest';
+import { defaultBrokers } from '../../client/cli/default-brokers.ts';
+import { builtCommand } from '../support/built-command.ts';
+import { readProjectFile, root } from '../support/repository.ts';
+import { type RunningDev, startDev } from './dev-process.ts';
+import { expectText, openPage, press } from './open-browser.ts';
+
+const run = promisify(execFile);
+const readme = readProjectFile('README.md');
+
+/** The arguments with which `npm start` runs `highwater dev`, once it has compiled. */
+export function startArguments(): string[] {
+  const { scripts } = JSON.parse(readProjectFile('package.json')) as { scripts: { start: string } };
+  return scripts.start.split('highwater.cjs dev ')[1]?.split(' ') ?? [];
+}
+
+/**
+ * Starts the cluster in `directory`, presses the buttons, and runs every later section with the
+ * leader still dead. `isSkipped` selects shell blocks to leave out. The tests and `npm pack` are
+ * not run: CI and the package's test run those.
+ */
+export async function followReadme(
+  browser: Browser,
+  directory: string,
+  isSkipped: (commands: string) => boolean,
+): Promise<void> {
+  const dev = await startDev(directory, startArguments());
+  try {
+    const { page, errors } = await openPage(browser, dev.consoleUrl, { width: 1440, height: 1000 });
+    const buttons = [...(readme.split('Run the tests')[0] ?? '').matchAll(/\*\*(.+?)\*\*/g)].map(
+      ([, name]) => name,
+    );
+    expect(buttons).toEqual([
+      'Start sample traffic',
+      'Shrink the ISR',
+      'Recover all nodes',
+      'Kill the leader',
+    ]);
+    await startTraffic(page);
+    await shrinkAndRecover(page);
+    await press(page, 'Kill the leader');
+    await expectText(page, '.panel-events', /Leader elected: [^:]*the leader was lost/);
+    await page
+      .getByRole('img', { name: /^Produce latency.*node \d paused.*node \d killed/ })
+      .waitFor();
+    await runSections(dev, directory, isSkipped);
+    await expectText(page, '[data-tile="lost"] .tile-value', /^0$/);
+    expect(errors).toEqual([]);
+    await page.close();
+  } finally {
+    expect(await dev.interrupt()).toBe(0);
+  }
+}
+
+export async function startTraffic(page: Page): Promise<void> {
+  await press(page, 'Start sample traffic');
+  await expectText(page, '[data-tile="acknowledged"] .tile-value', /[1-9]/);
+}
+
+/** Presses "Shrink the ISR", expects a new event with its cause in the partition's history, and recovers. */
+export async function shrinkAndRecover(page: Page): Promise<void> {
+  const row = page.locator('[data-partition="sample-orders/0"]');
+  const shrinks = page.locator('.event', {
+    hasText: /ISR shrank.*node \d (was fenced|has fallen behind)/,
+  });
+  const waitForFullIsr = () =>
+    expectText(page, '[data-tile="under-replicated"] .tile-value', /^0$/);
+  await waitForFullIsr();
+  await row.click();
+  await expectText(page, '.events', 'Broker');
+  const before = await shrinks.locator('time').allTextContents();
+  await page.goBack();
+  await press(page, 'Shrink the ISR');
+  await row.click();
+  await expect
+    .poll(async () =>
+      (await shrinks.locator('time').allTextContents()).filter((time) => !before.includes(time)),
+    )
+    .not.toEqual([]);
+  await page.goBack();
+  await press(page, 'Recover all nodes');
+  await waitForFullIsr();
+}
+
+async function runSections(
+  dev: RunningDev,
+  directory: string,
+  isSkipped: (commands: string) => boolean,
+): Promise<void> {
+  // If another program has the default ports, the cluster has chosen others.
+  const moved = (text: string): string =>
+    text.replaceAll(
+      /127\.0\.0\.1:\d+/g,
+      (address) => dev.brokers[defaultBrokers.indexOf(address)] ?? address,
+    );
+  const isMoved = dev.brokers.join() !== defaultBrokers.join();
+  const env = {
+    ...process.env,
+    TMPDIR: directory,
+    ...(isMoved && { HIGHWATER_BROKERS: dev.brokers.join() }),
+  };
+  for (const [, language, code = ''] of readme.matchAll(/^```(sh|ts)\n(.*?)^```/gms)) {
+    if (language === 'ts') {
+      const program = (await transform(moved(code), { loader: 'ts', target: 'node20' })).code;
+      const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], {
+        cwd: root,
+      });
+      expect(stdout).toBe('book\n');
+    } else if (!isSkipped(code)) {
+      const script = code.replaceAll('npx highwater', `"${process.execPath}" "${builtCommand}"`);
+      const { stdout } = await run('bash', ['-e', '-o', 'pipefail', '-c', script], {
+        cwd: directory,
+        env,
+      });
+      if (code.includes('consume')) expect(stdout).toMatch(/^5$/m);
+    }
+  }
+  const servers = /`bootstrap\.servers` to `(.*?)`/.exec(readme)?.[1] ?? '';
+  const admin = new Kafka({
+    brokers: moved(servers).split(','),
+    logLevel: logLevel.NOTHING,
+  }).admin();
+  await admin.connect();
+  expect(await admin.listTopics()).toContain('purchases');
+  await admin.disconnect();
+}

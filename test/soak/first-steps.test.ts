@@ -1,0 +1,59 @@
+/** What a new user tries first, in full and repeated: the README, its buttons and every lesson. */
+import type { Browser } from 'playwright-core';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { lessons } from '../../broker/demo/lesson-table.ts';
+import { startDev } from '../browser/dev-process.ts';
+import {
+  followReadme,
+  shrinkAndRecover,
+  startArguments,
+  startTraffic,
+} from '../browser/follow-readme.ts';
+import { runLesson, stepThrough } from '../browser/lesson-page.ts';
+import { browserPath, launch, openPage, saveScreenshot } from '../browser/open-browser.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
+
+describe.skipIf(browserPath === undefined)("a new user's first steps", () => {
+  let browser: Browser;
+
+  beforeAll(async () => {
+    browser = await launch();
+  });
+
+  afterAll(() => browser?.close());
+
+  async function openConsole() {
+    const { root, dispose } = await scratch();
+    const dev = await startDev(root, startArguments());
+    onTestFinished(() => dev.interrupt().then(dispose));
+    return openPage(browser, dev.consoleUrl, { width: 1440, height: 1000 });
+  }
+
+  it('runs every command of the README with a node down, twice over', async () => {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    await followReadme(browser, root, () => false);
+    await followReadme(browser, root, () => false);
+  });
+
+  it('shows the event of "Shrink the ISR" ten times out of ten', async () => {
+    const { page } = await openConsole();
+    await startTraffic(page);
+    for (let round = 0; round < 10; round++) await shrinkAndRecover(page);
+  });
+
+  it.each(lessons.map(({ name }) => name))(
+    'runs the lesson %s from the page, and replays it',
+    async (name) => {
+      const { page, errors } = await openConsole();
+      const outcome = await runLesson(page, name);
+      await saveScreenshot(page, `lesson-end-${name}`, true);
+      expect(
+        outcome,
+        (await page.locator('.verdict, .checks .bad').allTextContents()).join('\n'),
+      ).toBe('holds');
+      for (const { text } of await stepThrough(page)) expect(text).not.toMatch(/undefined|NaN/);
+      expect(errors).toEqual([]);
+    },
+  );
+});
