@@ -14,6 +14,11 @@ import { expectText, openPage, press } from './open-browser.ts';
 const run = promisify(execFile);
 const readme = readProjectFile('README.md');
 
+/** The benchmark and the lessons do not use the running cluster, and take minutes. */
+export function startsOwnCluster(commands: string): boolean {
+  return /highwater (bench|demo)/.test(commands);
+}
+
 /** The arguments with which `npm start` runs `highwater dev`, once it has compiled. */
 export function startArguments(): string[] {
   const { scripts } = JSON.parse(readProjectFile('package.json')) as { scripts: { start: string } };
@@ -88,7 +93,8 @@ export async function shrinkAndRecover(page: Page): Promise<void> {
   await waitForFullIsr();
 }
 
-async function runSections(
+/** Runs the shell blocks, the TypeScript snippet and a Kafka client against a running cluster. */
+export async function runSections(
   dev: RunningDev,
   directory: string,
   isSkipped: (commands: string) => boolean,

@@ -5,8 +5,10 @@ import { lessons } from '../../broker/demo/lesson-table.ts';
 import { startDev } from '../browser/dev-process.ts';
 import {
   followReadme,
+  runSections,
   shrinkAndRecover,
   startArguments,
+  startsOwnCluster,
   startTraffic,
 } from '../browser/follow-readme.ts';
 import { runLesson, stepThrough } from '../browser/lesson-page.ts';
@@ -34,6 +36,22 @@ describe.skipIf(browserPath === undefined)("a new user's first steps", () => {
     onTestFinished(dispose);
     await followReadme(browser, root, () => false);
     await followReadme(browser, root, () => false);
+  });
+
+  it('runs the commands and the snippet of the README whichever node is down', async () => {
+    const { root, dispose } = await scratch();
+    const dev = await startDev(root, startArguments());
+    onTestFinished(() => dev.interrupt().then(dispose));
+    const control = (path: string) =>
+      fetch(`${dev.consoleUrl}/api/controls/${path}`, {
+        method: 'POST',
+        headers: { 'x-highwater-control': '1' },
+      });
+    for (const node of [1, 2, 3]) {
+      expect((await control(`${node}/kill`)).status).toBe(200);
+      await runSections(dev, root, startsOwnCluster);
+      expect((await control(`${node}/restart`)).status).toBe(200);
+    }
   });
 
   it('shows the event of "Shrink the ISR" ten times out of ten', async () => {

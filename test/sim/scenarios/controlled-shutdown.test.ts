@@ -78,6 +78,18 @@ describe('clients of a broker that is shutting down', () => {
     expect((await time.complete(first, 300)).value).toMatchObject({ subject: 'later' });
   });
 
+  it("find the broker's departure from an ISR in the history of the partition", async () => {
+    const { time, client, broker } = await setUp([[3, 2]]);
+    const events = client.admin.events({ follow: true, kind: 'isr-changed', subject: 't/0' });
+    broker.restart();
+    expect((await time.complete(events[Symbol.asyncIterator]().next(), 5_000)).value).toMatchObject(
+      {
+        reason: 'node 2 was fenced (controlled shutdown)',
+        details: { before: '3,2', isr: '3' },
+      },
+    );
+  });
+
   it('do not delay the shutdown when idle, and continue afterwards', async () => {
     const { time, broker, brokerClient } = await setUp([[2, 3]]);
     const producer = brokerClient.producer();
