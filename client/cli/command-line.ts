@@ -13,7 +13,7 @@ import {
   type NamedCommand,
   UsageError,
 } from './command.ts';
-import { defaultBrokers } from './default-brokers.ts';
+import { defaultBroker } from './default-brokers.ts';
 import { createOutput, type Output, OutputClosed, type Sink } from './output.ts';
 
 /** A command that is loaded on demand, so that start-up does not pay for unused imports. */
@@ -194,7 +194,7 @@ function reportFailure(caught: unknown, { command, args, host, output }: Invocat
   const hasBrokers =
     args.some((arg) => /^(--brokers|-b)/.test(arg)) ||
     host.environment['HIGHWATER_BROKERS'] !== undefined ||
-    error.details['brokers'] !== defaultBrokers.join(', ');
+    error.details['brokers'] !== defaultBroker;
   output.note(connectionHint(error, hasBrokers));
   return exitCodes.unreachable;
 }

@@ -10,7 +10,7 @@ import type { CredentialOptions } from '../connection/credentials.ts';
 import { isHostPort } from '../validation.ts';
 import { parseInteger } from './arguments.ts';
 import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';
-import { defaultBrokers } from './default-brokers.ts';
+import { defaultBroker, defaultBrokers, firstToAnswer } from './default-brokers.ts';
 import { applyProfile } from './profiles.ts';
 import { reportOutages, warningLogger } from './progress.ts';
 import { readSecret } from './stdin.ts';
@@ -28,7 +28,7 @@ export const clusterOptions: readonly CommandOption[] = [
     short: 'b',
     value: 'HOST:PORT,…',
     description:
-      'Bootstrap brokers (default $HIGHWATER_BROKERS, or 127.0.0.1 on port 9092, 9095 or 9098).',
+      'Bootstrap brokers (default $HIGHWATER_BROKERS, or 127.0.0.1:9092 or another "dev" node).',
   },
   {
     name: 'user',
@@ -71,6 +71,8 @@ export const clusterOptions: readonly CommandOption[] = [
 
 /** Longer than a controller failover, so that an ordinary failover causes no warning. */
 const quorumCheckDelayMs = 4_000;
+/** How long a default address may stay silent before it counts as a frozen node. */
+const maxSilenceMs = 2_000;
 
 /** The plain values of `ConnectOptions` that the command line, environment and profile select. */
 export type CliConnectOptions = CredentialOptions & {
@@ -88,18 +90,31 @@ export function hasBrokers(context: CommandContext): boolean {
 /** Reads the options in `clusterOptions`. It may prompt for a password. */
 export async function connectOptions(context: CommandContext): Promise<CliConnectOptions> {
   const environment = applyProfile(context);
-  const brokers = parseBrokers(
-    context.option('brokers') ?? environment['HIGHWATER_BROKERS'] ?? defaultBrokers.join(),
-  );
+  const named = context.option('brokers') ?? environment['HIGHWATER_BROKERS'];
+  const brokers = parseBrokers(named ?? defaultBroker);
   const tls = loadTls({ ...context, environment });
   const timeout = toBaseUnit(context.option('timeout') ?? '5s', 'ms', '--timeout');
+  const connectTimeoutMs = parseInteger(timeout, '--timeout', 1);
+  const credentials = await loadCredentials({ ...context, environment });
+  // `highwater dev` has neither credentials nor TLS, so these are meant for another cluster.
+  const mayFallBack = named === undefined && !tls && !credentials.user && !credentials.token;
   return {
-    brokers,
+    brokers: mayFallBack ? [await findDefaultBroker(context, connectTimeoutMs)] : brokers,
     clientId: 'highwater-cli',
-    connectTimeoutMs: parseInteger(timeout, '--timeout', 1),
-    ...(await loadCredentials({ ...context, environment })),
+    connectTimeoutMs,
+    ...credentials,
     ...(tls && { tls }),
   };
+}
+
+/** If no address answers, this returns the first, where a broker may still be starting. */
+async function findDefaultBroker(context: CommandContext, timeoutMs: number): Promise<string> {
+  const runtime = context.runtime ?? (await createClientRuntime({ brokers: defaultBrokers }));
+  const options = { timeoutMs: Math.min(timeoutMs, maxSilenceMs), signal: context.signal };
+  const address = (await firstToAnswer(runtime, defaultBrokers, options)) ?? defaultBroker;
+  if (address !== defaultBroker)
+    context.output.note(`${defaultBroker} does not answer, so this command uses ${address}.`);
+  return address;
 }
 
 /** Connects a client, calls `run` with it, and always closes it afterwards. */
@@ -111,9 +126,8 @@ export async function withClient<Result>(
   const { tls, ...plain } = await connectOptions(context);
   const options = { ...plain, signal: context.signal };
   const real = { ...options, logger: warningLogger(context), ...(tls && { tls }) };
-  const bootstrapsInOrder = !hasBrokers(context);
   const client = await (context.runtime === undefined
-    ? openClient({ ...(await createClientRuntime(real)), bootstrapsInOrder }, real, requirements)
+    ? openClient(await createClientRuntime(real), real, requirements)
     : openClient(context.runtime, options, requirements));
   const clock = commandClock(context);
   const quorumCheck = clock.after(

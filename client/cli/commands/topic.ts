@@ -9,7 +9,7 @@ import { acceptedTopicSettings } from '../../../proto/model/topic-settings.ts';
 import { planReplicationFactor } from '../../admin/core/replication-factor.ts';
 import type { PlannedMove } from '../../admin/core/spread-plan.ts';
 import type { PartitionStats } from '../../admin/statistics.ts';
-import type { TopicInfo, TopicSummary } from '../../admin/topic-admin.ts';
+import type { TopicInfo, TopicSpec, TopicSummary } from '../../admin/topic-admin.ts';
 import type { Client } from '../../client.ts';
 import { integerOption, parseNodeList } from '../arguments.ts';
 import { type Command, type CommandContext, exitCodes, UsageError } from '../command.ts';
@@ -84,12 +84,11 @@ export const topicCreateCommand: Command = {
       ...(partitions === undefined ? {} : { partitions }),
       config: Object.fromEntries(parseSettings(context, acceptedTopicSettings)),
       validateOnly: context.has('validate-only'),
-      ifNotExists: context.has('if-not-exists'),
       ...(replicationFactor === undefined ? {} : { replicationFactor }),
       ...(assignment.length === 0 ? {} : { assignment }),
     };
     return withClient(context, async (client) => {
-      const { topicId } = await client.admin.createTopic(topic, { signal: context.signal });
+      const { topicId, created } = await createTopic(context, client, topic);
       // A client that may create the topic but not describe it cannot learn the default count.
       const count =
         assignment.length ||
@@ -99,17 +98,40 @@ export const topicCreateCommand: Command = {
           topic: name,
           created: false,
         });
-      else if (topic.ifNotExists)
-        context.output.result(`Topic "${name}" exists.`, { topic: name, topicId });
+      else if (!created)
+        context.output.result(`Topic "${name}" already exists. Nothing was changed.`, {
+          topic: name,
+          topicId,
+          created,
+        });
       else
         context.output.result(
           `Created topic "${name}"${count === undefined ? '' : ` with ${plural(count, 'partition')}`}.`,
-          { topic: name, topicId },
+          { topic: name, topicId, ...(context.has('if-not-exists') && { created }) },
         );
       return exitCodes.ok;
     });
   },
 };
+
+/** Tries without `ifNotExists` first, because that option hides whether the topic was created. */
+async function createTopic(
+  context: CommandContext,
+  { admin }: Client,
+  topic: TopicSpec,
+): Promise<{ readonly topicId: string; readonly created: boolean }> {
+  const options = { signal: context.signal };
+  try {
+    return { ...(await admin.createTopic(topic, options)), created: true };
+  } catch (caught) {
+    if (!context.has('if-not-exists') || HighwaterError.from(caught).code !== 'TOPIC_EXISTS')
+      throw caught;
+    return {
+      ...(await admin.createTopic({ ...topic, ifNotExists: true }, options)),
+      created: false,
+    };
+  }
+}
 
 export const topicListCommand: Command = {
   options: [{ name: 'internal', description: 'Include internal topics.' }, ...clusterOptions],

@@ -33,6 +33,19 @@ describe('highwater topic', () => {
     },
   );
 
+  it('create --if-not-exists says whether it created the topic', async () => {
+    const nodes = await simulatedNodes();
+    const create = () => runSimulated(nodes, topicCreateCommand, 'orders -p 2 --if-not-exists');
+    expect(await create()).toMatchObject({
+      code: 0,
+      out: 'Created topic "orders" with 2 partitions.\n',
+    });
+    expect(await create()).toMatchObject({
+      code: 0,
+      out: 'Topic "orders" already exists. Nothing was changed.\n',
+    });
+  });
+
   it('defaults converts units under either name, and corrects a typo with the names that it shows', async () => {
     const nodes = await simulatedNodes();
     const run = (words: string) => runSimulated(nodes, topicDefaultsCommand, words);
