@@ -1,9 +1,11 @@
 /**
  * A lesson's assertions. Each is a sentence for the verdict, in which `{}` stands for the observed
- * value and `{record}` for a count, such as "no records" or "1 record".
+ * value and `{record}` for a count, such as "no records" or "1 record". A duration, `{} ms`,
+ * is shown in seconds if it is long.
  */
 
 import type { Claim } from '../../proto/console/lessons.ts';
+import { formatCount, formatMs } from './sentences.ts';
 
 export class Claims {
   readonly #claims: Claim[] = [];
@@ -51,7 +53,8 @@ export class Claims {
     holds: boolean,
   ): void {
     const seen = formatValue(observed);
-    this.#claims.push({ claim: fillIn(claim, seen), expected, observed: seen, holds });
+    const sentence = fillIn(claim.replace('{} ms', formatMs(observed)), seen);
+    this.#claims.push({ claim: sentence, expected, observed: seen, holds });
   }
 }
 
@@ -72,6 +75,7 @@ export function formatValue(value: ClaimValue): string {
       : value.map((item: ClaimValue) => formatValue(item)).join(', ');
   if (typeof value === 'boolean') return value ? 'yes' : 'no';
   if (typeof value !== 'number') return String(value);
-  if (Number.isInteger(value)) return String(value);
-  return Math.abs(value) >= 100 ? value.toFixed(0) : value.toPrecision(3);
+  return Number.isInteger(value) || Math.abs(value) >= 100
+    ? formatCount(value)
+    : value.toPrecision(3);
 }

@@ -202,8 +202,16 @@ export class ClusterRecorder {
       if (!isShown || isLate) return;
       this.#recordEvent(node, event, { atMs, cluster: this.#cluster, partition });
     }
-    const sentence = describeEvent(node, event);
+    const sentence = describeEvent(node, event, this.#reportersFor(event));
     if (sentence !== undefined) this.#narrate(atMs, sentence, partition);
+  }
+
+  /** The nodes that have sent a report for the election that this event announces, if it does. */
+  #reportersFor(event: LoggedEvent): number[] {
+    if (event.name !== 'leader-elected') return [];
+    return this.find('report', partitionOf(event) ?? '')
+      .filter(({ leaderEpoch }) => leaderEpoch === Number(event.fields['leaderEpoch']))
+      .map(({ node }) => node);
   }
 
   #narrate(atMs: number, sentence: Sentence, partition: string | undefined): void {
@@ -219,7 +227,7 @@ export class ClusterRecorder {
     about: Pick<Audit, 'atMs' | 'cluster' | 'partition'>,
   ): void {
     const number = (name: string): number => Number(event.fields[name]);
-    const election = parseElection(event);
+    const election = parseElection(event, this.#reportersFor(event));
     if (election !== undefined) this.#recording.add({ kind: 'election', ...about, ...election });
     else if (event.name === 'electing')
       this.#recording.add({

@@ -10,6 +10,7 @@ import { toJson } from '../../client/cli/output.ts';
 import { type Choices, formatChoices } from '../../proto/console/lessons.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type FinishedRun, type LazyLesson, playLesson } from './lesson.ts';
+import { removeRunDirectoryOnExit } from './lesson-runner.ts';
 import { findLesson, lessons, resolveChoices } from './lesson-table.ts';
 import { reportPage } from './report.ts';
 import { detectStyle } from './story.ts';
@@ -51,6 +52,7 @@ export const demoCommand: Command = {
     'highwater demo all --times 20',
   ],
   async run(context) {
+    removeRunDirectoryOnExit();
     const [name] = context.positionals;
     if (name === undefined) return list(context);
     return playAll(context, planRuns(context, name), parseTimes(context));

@@ -4,7 +4,7 @@ import type { NodeCondition } from '../../proto/console/lessons.ts';
 import type { ProcessCluster } from '../testing/process-cluster.ts';
 import type { ClusterRecorder } from './cluster-recorder.ts';
 import type { DiskCommand } from './node-reporter.ts';
-import { formatMs, formatNodes } from './sentences.ts';
+import { formatCount, formatMs, formatNodes } from './sentences.ts';
 
 type Condition = NodeCondition['condition'];
 
@@ -83,7 +83,7 @@ export class Faults {
     this.#record(
       [follower],
       'throttled',
-      `Replication from node ${leader} to node ${follower} is throttled to ${bytesPerSecond / 1e3} KB/s.`,
+      `Replication from node ${leader} to node ${follower} is throttled to ${formatCount(bytesPerSecond / 1e3)} KB/s.`,
     );
     this.#processes.network.slow(leader, follower, bytesPerSecond);
   }
@@ -101,10 +101,15 @@ export class Faults {
     const affected = [...this.#conditions].filter(([, condition]) =>
       networkConditions.includes(condition),
     );
+    const nodes = affected.map(([node]) => node);
+    const wasThrottle =
+      nodes.length > 0 && affected.every(([, condition]) => condition === 'throttled');
     this.#record(
-      affected.map(([node]) => node),
+      nodes,
       'running',
-      'The network is restored.',
+      wasThrottle
+        ? `Replication to ${formatNodes(nodes)} is no longer throttled.`
+        : 'The links between the nodes work again.',
     );
     this.#processes.network.heal();
   }

@@ -19,6 +19,7 @@ import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { partitionInfo, readReplica, until, waitForLeader } from '../testing/cluster-view.ts';
+import type { FoundRecord } from '../testing/history.ts';
 import type { ProcessCluster } from '../testing/process-cluster.ts';
 import type { ProcessNode } from '../testing/process-node.ts';
 import { SteadyWriter, type SteadyWriterOptions } from '../testing/steady-writer.ts';
@@ -198,24 +199,43 @@ export class LessonCluster {
   audit(): Promise<void> {
     return this.recorder.audit(async (name) => {
       const [topic = '', partition] = name.split('/');
-      const target = { topic, partition: Number(partition) };
-      const { leader = 0 } = await until(
-        () => partitionInfo(this.client, target),
-        (info) => info.leader !== undefined,
-        `a leader for ${name}`,
-      );
-      // Only the leader reports its own progress. A new client also has no session that could point
-      // into a part of the log that was lost.
-      const reader = await this.clientLimitedTo(this.node(leader));
-      // A record above the high watermark cannot be read yet, but it is not lost.
-      await until(
-        () => partitionInfo(reader, target),
-        ({ progress }) =>
-          progress.some((own) => own.nodeId === leader && own.highWatermark === own.logEndOffset),
-        `every record of ${name} to be committed`,
-      );
-      return (await readReplica(reader, target)).map(({ value }) => value.toString());
+      const found = await this.#readLeader({ topic, partition: Number(partition) });
+      return found.map(({ value }) => value.toString());
     });
+  }
+
+  /**
+   * Reads a replica once it has caught up with the leader, so that a record that it lacks is lost
+   * and not just late. Throws DEADLINE_EXCEEDED if it does not catch up. Stop writing first.
+   */
+  async readCaughtUp(target: TopicPartition, node: number): Promise<FoundRecord[]> {
+    const { length } = await this.#readLeader(target);
+    return until(
+      () => readReplica(this.client, target, node),
+      (found) => found.length >= length,
+      `node ${node} to catch up with the leader`,
+    );
+  }
+
+  /** Reads the leader's log, once all of it is committed. */
+  async #readLeader(target: TopicPartition): Promise<FoundRecord[]> {
+    const name = `${target.topic}/${target.partition}`;
+    const { leader = 0 } = await until(
+      () => partitionInfo(this.client, target),
+      (info) => info.leader !== undefined,
+      `a leader for ${name}`,
+    );
+    // Only the leader reports its own progress. A new client also has no session that could point
+    // into a part of the log that was lost.
+    await using reader = await this.clientLimitedTo(this.node(leader));
+    // A record above the high watermark cannot be read yet, but it is not lost.
+    await until(
+      () => partitionInfo(reader, target),
+      ({ progress }) =>
+        progress.some((own) => own.nodeId === leader && own.highWatermark === own.logEndOffset),
+      `every record of ${name} to be committed`,
+    );
+    return await readReplica(reader, target);
   }
 
   #latencyPlot(series: string): (latencyMs: number) => void {

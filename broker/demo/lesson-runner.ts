@@ -2,9 +2,15 @@
  * Runs lessons for the web console of `highwater dev`, and keeps their facts. Each run is a
  * `highwater demo --facts` process. It starts its own cluster and is never told the address of the
  * user's, and it stops when its IPC channel closes, so it cannot outlive this process.
+ *
+ * A run has its own process group and temporary directory. Whichever of the two processes survives
+ * the other cleans up.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { randomUUID } from 'node:crypto';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import {
   type Choices,
@@ -31,20 +37,24 @@ interface ActiveRun {
   readonly ended: Promise<void>;
 }
 
-/** How long a cancelled lesson may clean up, before a signal tells it to exit at once. */
+/** How long a cancelled lesson may clean up, before its processes are killed. */
 const cancelTimeoutMs = 5_000;
 const maxErrorLength = 500;
+const directoryPrefix = 'highwater-lesson-';
 
 export class LessonRunner implements LessonHost {
-  /** The latest run for each lesson and set of choices, oldest first. */
-  readonly #runs = new Map<string, Run>();
+  /**
+   * Oldest first. For each lesson and set of choices: the latest run, and if that has no verdict,
+   * also the latest that has one.
+   */
+  #runs: Run[] = [];
   #active: ActiveRun | undefined;
   #isCancelled = false;
 
   list(): LessonsResponse {
     return {
       lessons,
-      runs: Array.from(this.#runs.values(), ({ id, lesson, choices, status }) => ({
+      runs: this.#runs.map(({ id, lesson, choices, status }) => ({
         id,
         lesson,
         choices,
@@ -61,21 +71,22 @@ export class LessonRunner implements LessonHost {
         `the lesson "${this.#active.run.lesson}" is still running; wait for it or cancel it first`,
       );
     const run: Run = { id: randomUUID(), lesson: name, choices, status: 'running', facts: [] };
-    const key = `${name} ${formatChoices(choices)}`;
-    this.#runs.delete(key);
-    this.#runs.set(key, run);
+    const directory = mkdtempSync(join(tmpdir(), directoryPrefix));
     const flags = Object.entries(choices).flatMap((choice) => ['--with', choice.join('=')]);
     const program = packagePath('dist/broker/cli/highwater.cjs');
     const child = spawn(process.execPath, [program, 'demo', name, '--facts', ...flags], {
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+      env: { ...process.env, TMPDIR: directory },
+      detached: true,
     });
+    this.#runs = [...this.#runs.filter((old) => !replaces(run, old) || hasVerdict(old)), run];
     this.#isCancelled = false;
-    this.#active = { run, child, ended: this.#follow(run, child) };
+    this.#active = { run, child, ended: this.#follow(run, child, directory) };
     return run.id;
   }
 
   facts(id: string, from: number): FactsResponse {
-    const run = [...this.#runs.values()].find((candidate) => candidate.id === id);
+    const run = this.#runs.find((candidate) => candidate.id === id);
     if (run === undefined)
       throw new HighwaterError(
         'INVALID_REQUEST',
@@ -89,13 +100,13 @@ export class LessonRunner implements LessonHost {
     const { child, ended } = this.#active;
     if (!this.#isCancelled) child.kill('SIGTERM');
     this.#isCancelled = true;
-    const timer = setTimeout(() => child.kill('SIGTERM'), cancelTimeoutMs);
+    const timer = setTimeout(() => killGroup(child), cancelTimeoutMs);
     await ended;
     clearTimeout(timer);
   }
 
   /** Collects the facts until the process has exited, and makes sure that they end in a verdict. */
-  async #follow(run: Run, child: ChildProcess): Promise<void> {
+  async #follow(run: Run, child: ChildProcess, directory: string): Promise<void> {
     let errorText = '';
     child.stderr?.on(
       'data',
@@ -103,10 +114,13 @@ export class LessonRunner implements LessonHost {
     );
     if (child.stdout !== null)
       createInterface(child.stdout).on('line', (line) => run.facts.push(...parseFact(line)));
+    // A frozen node cannot notice that the lesson has died.
+    child.once('exit', () => killGroup(child));
     await new Promise((resolve) => {
       child.once('close', resolve);
       child.on('error', (error) => resolve((errorText = error.message)));
     });
+    removeDirectory(directory);
     let verdict = run.facts.find((fact) => fact.kind === 'verdict');
     if (verdict === undefined) {
       const ending: Pick<Verdict, 'outcome' | 'text'> = this.#isCancelled
@@ -116,8 +130,44 @@ export class LessonRunner implements LessonHost {
       run.facts.push(verdict);
     }
     run.status = verdict.outcome;
+    if (hasVerdict(run)) this.#runs = this.#runs.filter((old) => !replaces(run, old));
     this.#active = undefined;
   }
+}
+
+/** In a lesson that a runner has started, removes the run's directory even if the runner has died. */
+export function removeRunDirectoryOnExit(): void {
+  const directory = tmpdir();
+  if (process.send !== undefined && basename(directory).startsWith(directoryPrefix))
+    process.once('exit', () => removeDirectory(directory));
+}
+
+function removeDirectory(directory: string): void {
+  try {
+    rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
+  } catch (caught) {
+    process.emitWarning(`could not remove the lesson's files in ${directory}: ${String(caught)}`);
+  }
+}
+
+function killGroup({ pid }: ChildProcess): void {
+  try {
+    if (pid !== undefined) process.kill(-pid, 'SIGKILL');
+  } catch {
+    // Every process of the group has already exited.
+  }
+}
+
+function replaces(run: Run, old: Run): boolean {
+  return (
+    old !== run &&
+    old.lesson === run.lesson &&
+    formatChoices(old.choices) === formatChoices(run.choices)
+  );
+}
+
+function hasVerdict({ status }: Run): boolean {
+  return status === 'holds' || status === 'fails';
 }
 
 /** A process that is killed can leave half a line. */

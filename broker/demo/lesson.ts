@@ -14,8 +14,8 @@ import { Stage } from './stage.ts';
 import { Story, type TerminalStyle } from './story.ts';
 
 export interface Lesson {
-  /** The conclusion, printed only if all claims hold. */
-  readonly takeaway: string;
+  /** The conclusion, printed only if all claims hold. It may depend on what happened. */
+  readonly takeaway: string | ((recording: Recording) => string);
   /** Runs the scenario. Resources opened through the stage are closed with it. */
   play(stage: Stage): Promise<void>;
 }
@@ -58,8 +58,9 @@ export async function playLesson(lazy: LazyLesson, options: PlayOptions): Promis
   try {
     const played = lesson.play(stage).then(() => stage.summarize());
     await Promise.race([played, rejectOnAbortOrTimeout(signal, finished.signal)]);
+    const { takeaway } = lesson;
     ending = claims.hold
-      ? { outcome: 'holds', text: lesson.takeaway }
+      ? { outcome: 'holds', text: typeof takeaway === 'string' ? takeaway : takeaway(recording) }
       : { outcome: 'fails', text: '' };
   } catch (caught) {
     if (signal.aborted) throw caught;

@@ -5,7 +5,6 @@
 import type { Acks, Client, Receipt } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
-import { readReplica, until } from '../testing/cluster-view.ts';
 import { type FoundRecord, History, type Verdict } from '../testing/history.ts';
 import type { Claims } from './claims.ts';
 import type { LessonCluster } from './lesson-cluster.ts';
@@ -93,8 +92,6 @@ export class Probes {
   }
 }
 
-const catchUpMs = 5_000;
-
 /** The outcomes reported to the background load and to the probes. */
 interface WriteOutcomes {
   readonly load?: History;
@@ -126,19 +123,11 @@ export async function verifyReplicas(
 }
 
 async function verifyReplica(
-  { client, target }: LessonCluster,
+  cluster: LessonCluster,
   node: number,
   { load = new History(), probes }: WriteOutcomes,
 ): Promise<[Verdict, Verdict]> {
   const probed = probes?.history ?? new History();
-  const read = (): Promise<FoundRecord[]> => readReplica(client, target, node);
-  const isComplete = (found: readonly FoundRecord[]): boolean => {
-    const parts = Probes.split(found);
-    const missing = load.missing(parts.load).length + probed.missing(parts.probes).length;
-    return missing === 0;
-  };
-  // Records acknowledged at a level below `all` only become readable once the whole ISR has them.
-  const found = await until(read, isComplete, `node ${node} has everything`, catchUpMs).catch(read);
-  const parts = Probes.split(found);
+  const parts = Probes.split(await cluster.readCaughtUp(cluster.target, node));
   return [load.check(parts.load), probed.check(parts.probes)];
 }

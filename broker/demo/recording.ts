@@ -1,5 +1,6 @@
 /** Collects the facts of one run of a lesson, from which its replay and its report are drawn. */
 import type { Bars, Fact, FactOf } from '../../proto/console/lessons.ts';
+import { formatCount } from './sentences.ts';
 
 /** Of the samples of one state within this time, only the last is kept. */
 const sampleWindowMs = 40;
@@ -84,7 +85,8 @@ export class Recording {
   }
 
   figure(name: string, value: string | number): void {
-    this.add({ kind: 'figure', atMs: this.elapsedMs, name, value: String(value) });
+    const text = typeof value === 'number' ? formatCount(value) : value;
+    this.add({ kind: 'figure', atMs: this.elapsedMs, name, value: text });
   }
 
   /** Never dates a sample before the previous one, which may have been kept with a later time. */

@@ -1,5 +1,4 @@
 /** Turns the events that nodes log into plain sentences. Routine events get none. */
-import { plural } from '../../client/cli/output.ts';
 import type { Candidate, Election, NarrationStyle } from '../../proto/console/lessons.ts';
 import type { LoggedEvent } from './node-reporter.ts';
 
@@ -13,10 +12,14 @@ export function partitionOf({
   return topic === undefined || partition === undefined ? undefined : `${topic}/${partition}`;
 }
 
-/** `node` is the node that logged the event. */
-export function describeEvent(node: number, event: LoggedEvent): Sentence | undefined {
+/** `node` is the node that logged the event. For `reporters`, see {@link parseElection}. */
+export function describeEvent(
+  node: number,
+  event: LoggedEvent,
+  reporters: readonly number[] = [],
+): Sentence | undefined {
   // Only the controller's events have a subject.
-  if (event.fields['subject'] !== undefined) return describeControllerEvent(event);
+  if (event.fields['subject'] !== undefined) return describeControllerEvent(event, reporters);
   // A node that logs too many events of one kind adds a summary with that name, but no partition.
   return partitionOf(event) === undefined ? undefined : describeReplicaEvent(node, event);
 }
@@ -27,22 +30,22 @@ function describeReplicaEvent(node: number, { name, fields }: LoggedEvent): Sent
     case 'electing':
       return [
         'event',
-        `Node ${node} now rejects every epoch before ${leaderEpoch}, and reports that its log ends at offset ${storedEnd}.`,
+        `Node ${node} now rejects every epoch before ${leaderEpoch}, and reports that its log ends at offset ${formatCount(Number(storedEnd))}.`,
       ];
     case 'became-leader':
       if (leaderEpoch === '1') return undefined;
       return [
         'event',
-        `Node ${node} starts to lead. Epoch ${leaderEpoch} begins at offset ${epochStart}.`,
+        `Node ${node} starts to lead. Epoch ${leaderEpoch} begins at offset ${formatCount(Number(epochStart))}.`,
       ];
     case 'stepped-down':
       return ['event', `Node ${node} learns that epoch ${leaderEpoch} is over, and stops leading.`];
     case 'truncated':
     case 'committed-records-truncated': {
-      const records = plural(Number(logEnd) - Number(truncateTo), 'record');
+      const records = formatRecords(Number(logEnd) - Number(truncateTo));
       return [
         'loss',
-        `Node ${node} truncates its log at offset ${truncateTo}, removing ${records} that the leader does not have.`,
+        `Node ${node} truncates its log at offset ${formatCount(Number(truncateTo))}, removing ${records} that the leader does not have.`,
       ];
     }
     case 'semi-sync-degraded':
@@ -57,11 +60,14 @@ function describeReplicaEvent(node: number, { name, fields }: LoggedEvent): Sent
   }
 }
 
-function describeControllerEvent(event: LoggedEvent): Sentence | undefined {
+function describeControllerEvent(
+  event: LoggedEvent,
+  reporters: readonly number[],
+): Sentence | undefined {
   const { name, fields } = event;
   const node = fields['subject']?.split(' ')[1];
   const reason = reasonOf(event);
-  const election = parseElection(event);
+  const election = parseElection(event, reporters);
   if (election !== undefined)
     return [
       'election',
@@ -112,7 +118,7 @@ function describeIsrChange(event: LoggedEvent): Sentence {
       `The ISR ${isr.length === 0 ? 'becomes empty' : `shrinks to ${formatNodes(isr)}`}, because ${reason}.`,
       ms &&
         records &&
-        `Node ${removed} was ${plural(Number(records), 'record')} and ${formatMs(Number(ms))} behind.`,
+        `Node ${removed} was ${formatRecords(Number(records))} and ${formatMs(Number(ms))} behind.`,
       elr.includes(removed) && `Node ${removed} stays eligible to lead.`,
     ]
       .filter(Boolean)
@@ -120,9 +126,13 @@ function describeIsrChange(event: LoggedEvent): Sentence {
   ];
 }
 
-/** Returns undefined if the event is not an election. */
+/**
+ * Returns undefined if the event is not an election. `reporters` are the nodes that have sent a
+ * report for it, whether or not the controller had that report when it decided.
+ */
 export function parseElection(
   event: LoggedEvent,
+  reporters: readonly number[] = [],
 ): Pick<Election, 'leader' | 'leaderEpoch' | 'candidates' | 'explanation'> | undefined {
   const { name, fields } = event;
   if (name !== 'leader-elected' && name !== 'unclean-election') return undefined;
@@ -135,10 +145,11 @@ export function parseElection(
     isSuspect: suspect !== undefined,
   })).sort((a, b) => a.node - b.node);
   const leader = Number(fields['leader']);
+  const late = [...new Set(reporters)].filter((id) => !candidates.some(({ node }) => node === id));
   const explanation =
     name === 'unclean-election'
       ? 'The election is unclean: the winner may lack acknowledged records.'
-      : explainWinner(leader, candidates);
+      : explainWinner(leader, candidates) + explainLateReports(late);
   return { leader, leaderEpoch: Number(fields['leaderEpoch']), candidates, explanation };
 }
 
@@ -153,14 +164,19 @@ function explainWinner(leader: number, candidates: readonly Candidate[]): string
     .filter(({ node, isSuspect }) => node !== leader && !isSuspect)
     .sort(compareCandidates);
   if (winner === undefined || rival === undefined)
-    return 'No other intact replica reported its log.';
+    return 'Its log is the only intact one that the controller knew of when it decided.';
   if (compareCandidates(winner, rival) > 0)
     return `Node ${rival.node} had a better report, but was not eligible.`;
   if (winner.verifiedEpoch > rival.verifiedEpoch)
     return `Its log is the most recent: it reached epoch ${winner.verifiedEpoch}, and node ${rival.node} only epoch ${rival.verifiedEpoch}.`;
   if (winner.storedEnd > rival.storedEnd)
-    return `Its log is the longest: it ends at offset ${winner.storedEnd}, and that of node ${rival.node} at ${rival.storedEnd}.`;
-  return `Its log is as long as that of node ${rival.node}, and a tie goes to the preferred replica.`;
+    return `Its log is the longest: it ends at offset ${formatCount(winner.storedEnd)}, and that of node ${rival.node} at ${formatCount(rival.storedEnd)}.`;
+  return `Its log is as long as that of node ${rival.node}, and a tie goes to the node that is earlier in the replica list.`;
+}
+
+function explainLateReports(nodes: readonly number[]): string {
+  if (nodes.length === 0) return '';
+  return ` The ${nodes.length === 1 ? 'report' : 'reports'} of ${formatNodes(nodes)} arrived after the decision.`;
 }
 
 /** The controller logs its events as `subject: reason`. */
@@ -181,6 +197,16 @@ export function formatNodes(nodes: readonly number[]): string {
 export function formatList(items: readonly string[]): string {
   // Intl.ListFormat takes tens of milliseconds to load, which would show in the measurements.
   return [items.slice(0, -1).join(', '), ...items.slice(-1)].filter(Boolean).join(' and ');
+}
+
+/** Such as "1,234", as in the web console. It avoids Intl for the same reason as `formatList`. */
+export function formatCount(count: number): string {
+  return String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ',');
+}
+
+/** Such as "1 record" or "1,234 records". */
+export function formatRecords(count: number): string {
+  return `${formatCount(count)} ${count === 1 ? 'record' : 'records'}`;
 }
 
 /** Such as "0.4 ms", "139 ms" or "2.1 s". */

@@ -6,9 +6,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Choices } from '../../proto/console/lessons.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
-import { ProcessControl } from '../testing/dev/cluster-control.ts';
+import { type ClusterControl, ProcessControl } from '../testing/dev/cluster-control.ts';
 import { startConsoleProxy } from '../testing/dev/console-proxy.ts';
 import {
   ProcessCluster,
@@ -72,8 +73,10 @@ export class Stage implements AsyncDisposable {
     const cluster = await LessonCluster.open(processes, recorder, this.recording);
     this.onClose(() => cluster.close());
     this.#clusters.push(cluster);
-    const network = options.hasProxies === true ? processes.network : undefined;
-    const proxy = await startConsoleProxy(new ProcessControl(processes.nodes, network), 0);
+    const proxy = await startConsoleProxy(
+      withoutFaults(new ProcessControl(processes.nodes, undefined)),
+      0,
+    );
     this.onClose(() => proxy.close());
     this.story.observe(
       `The ${label || 'cluster'} is up. Its own web console is at ${proxy.address}`,
@@ -136,4 +139,19 @@ export class Stage implements AsyncDisposable {
     started = await starting;
     return started;
   }
+}
+
+/** Removes the console's fault buttons. A fault that the lesson did not inject would go unrecorded. */
+function withoutFaults(control: ClusterControl): ClusterControl {
+  return {
+    nodes: () => control.nodes().map((node) => ({ ...node, actions: [] })),
+    http: (id) => control.http(id),
+    act: (id, action) =>
+      Promise.reject(
+        new HighwaterError(
+          'INVALID_REQUEST',
+          `cannot ${action} node ${id}: it belongs to a lesson; use "highwater dev" to inject faults`,
+        ),
+      ),
+  };
 }

@@ -136,6 +136,7 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
     const leader = await leaderOf(client, 0);
     await page.locator(`[data-node="${leader}"] [data-action="kill"]`).click();
     await expectText(page, `[data-node="${leader}"] .pill`, /killed/);
+    expect(await page.locator(`[data-node="${leader}"]`).innerText()).not.toContain('standby');
     await expect
       .poll(() => textOf(page, '[data-partition="orders/0"] .cell-leader'), { timeout: timeoutMs })
       .toMatch(new RegExp(`^[^${leader}n] · epoch [2-9]`));

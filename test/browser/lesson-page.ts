@@ -65,6 +65,8 @@ export async function stepThrough(
 
 /** The rows of the table of lost records, such as `orders/0 1 1 leader alone`. */
 export async function lostRecords(page: Page): Promise<string[]> {
+  for (const folded of await page.locator('.lost-records:not([open]) summary').all())
+    await folded.click();
   const rows = await page.locator('.lost-records tbody tr').allInnerTexts();
   return rows.map((row) => row.replaceAll(/\s+/g, ' ').trim());
 }

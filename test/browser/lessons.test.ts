@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.ts';
-import type { RecordsResponse } from '../../proto/console/messages.ts';
+import type { ControlsResponse, RecordsResponse } from '../../proto/console/messages.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { processesUsing, type RunningDev, startCommand, startDev } from './dev-process.ts';
 import { lostRecords, runLesson, type Step, stepThrough, waitForEnd } from './lesson-page.ts';
@@ -73,11 +73,11 @@ describe.skipIf(browserPath === undefined)(
       const steps = await stepThrough(page);
       const killed = /Node (\d) is killed/.exec(stepWith(steps, /is killed/).text)?.[1];
       expect(stepWith(steps, /is killed/).picture).toMatch(
-        `leader ${killed} · epoch 1 ISR 1, 2, 3`,
+        `leader ${killed} · epoch 1 ISR: nodes 1, 2, 3`,
       );
       expect(stepWith(steps, /fences it/).picture).toMatch('no leader · epoch 2');
       expect(stepWith(steps, /is elected/).picture).toMatch(
-        /wins\. Its log is.*(Node \d 1 [\d,]+ (★ elected|–) ?){2}/,
+        /wins\. Its log is.*(Node \d 1 [\d,]+ (★ elected|–|late, not counted) ?){2}/,
       );
       expect(Object.values(steps.at(-1)?.epochs ?? {})).toEqual(['1,2', '1,2', '1,2']);
       // At acks=all, no picture may show an acknowledgement that the leader had not committed.
@@ -101,6 +101,12 @@ describe.skipIf(browserPath === undefined)(
       await page.getByRole('slider').press('End');
       await press(page, 'Replay');
       await expectText(page, '.player', /Pause.*Step 2 of/);
+      await page.getByRole('button', { name: 'is elected' }).dispatchEvent('click');
+      await page.evaluate(
+        'new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))',
+      );
+      await expectText(page, '.player-toggle', 'Play');
+      await expectText(page, '.story [aria-current]', 'is elected');
       await page.setViewportSize({ width: 390, height: 844 });
       await expect.poll(() => scrollsHorizontally(page)).toBe(false);
       await saveScreenshot(page, 'lesson-phone', true);
@@ -111,12 +117,12 @@ describe.skipIf(browserPath === undefined)(
       expect(await runLesson(page, 'isr')).toBe('holds');
       const steps = await stepThrough(page);
       expect(stepWith(steps, /shrinks to nodes.*records and .* behind/).picture).toMatch(
-        /ISR \d, \d .*throttled out of sync/,
+        /ISR: nodes \d, \d .*throttled out of sync/,
       );
       expect(stepWith(steps, /is refused/).picture).toMatch(
-        /below the minimum of 2.*eligible, out of sync/,
+        /ISR: node \d · 1 replica, minimum 2.*eligible, out of sync/,
       );
-      expect(steps.at(-1)?.picture).toMatch('ISR 1, 2, 3');
+      expect(steps.at(-1)?.picture).toMatch('ISR: nodes 1, 2, 3');
       expect(await lostRecords(page)).toEqual([]);
 
       await page.getByLabel('Min ISR').selectOption('1');
@@ -134,6 +140,7 @@ describe.skipIf(browserPath === undefined)(
         '[aria-label="min-isr=1"]',
         /only the leaderaccepted.*The claim holds/,
       );
+      await expectText(page, '[aria-label="Runs"]', 'Every run has max-lag-ms=1000.');
       await saveScreenshot(page, 'lesson-comparison-dark', true);
     });
 
@@ -182,6 +189,8 @@ describe.skipIf(browserPath === undefined)(
         await fetch(`${url}/api/records?topic=orders&partition=0&from=0`)
       ).json()) as RecordsResponse;
       const stored = log.records.map(({ value }) => value?.shown);
+      const controls = (await (await fetch(`${url}/api/controls`)).json()) as ControlsResponse;
+      expect(controls.nodes.map(({ actions }) => actions)).toEqual([[], [], [], []]);
       const acknowledged = ['probe 00000000 all', 'probe 00000000 leader', 'probe 00000001 all'];
 
       const { page, errors, hosts } = await openPage(
@@ -190,13 +199,39 @@ describe.skipIf(browserPath === undefined)(
         desktop,
       );
       expect((await stepThrough(page)).at(-1)?.picture).toMatch(
-        `${acknowledged.length} acked, 1 lost`,
+        `${acknowledged.length} acked Acked in epoch 1 1 lost`,
       );
       expect(await page.locator('.lost-records code').allTextContents()).toEqual(
         acknowledged.filter((value) => !stored.includes(value)),
       );
       expect({ errors, hosts: [...hosts] }).toEqual({ errors: [], hosts: [''] });
       await page.close();
+    });
+
+    it('does not present a failover that lost records as a success', async () => {
+      const page = await open();
+      await startOverHttp('failover&acks=leader&failure=isolation');
+      await page.goto(`${dev.consoleUrl}/#/lessons/failover`);
+      await page.getByRole('button', { name: 'Cancel' }).waitFor();
+      await waitForEnd(page);
+      await saveScreenshot(page, 'lesson-loss-comparison', true);
+      await press(page, 'acks=leader, failure=isolation');
+      await expectText(page, '.verdict-warn', /This failover lost [\d,]+ records/);
+      await expectText(page, '.tile-bad', /^Lost[1-9]/);
+      await expectText(page, '.lost-ranges', /[\d,]+ to [\d,]+/);
+      await page.getByRole('button', { name: 'the old leader kept acknowledging' }).click();
+      await saveScreenshot(page, 'lesson-loss', true);
+      await page.emulateMedia({ colorScheme: 'dark' });
+      await saveScreenshot(page, 'lesson-loss-dark', true);
+    });
+
+    it('keeps a finished run when its repetition is cancelled', async () => {
+      const page = await open(`${dev.consoleUrl}/#/lessons/split-brain`);
+      await press(page, 'Run again');
+      await press(page, 'Cancel');
+      await waitForEnd(page);
+      await press(page, 'Previous run');
+      await expectText(page, '.verdict', 'The claim holds.');
     });
 
     it('runs one lesson at a time, and leaves nothing behind when it is cancelled', async () => {

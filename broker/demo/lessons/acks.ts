@@ -8,7 +8,7 @@ import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatMs } from '../sentences.ts';
+import { formatCount, formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 const levels = ['none', 'leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];
@@ -61,7 +61,9 @@ export const acksLesson: Lesson = {
       story.step(`At acks=${acks}, ${formatLatencies(latencies)}.`);
     isHealthy = false;
 
-    story.chapter(`The leader loses its network, and crashes ${isolatedMs} ms later.`);
+    story.chapter(
+      `The leader is cut off from the other nodes, and crashes ${isolatedMs} ms later.`,
+    );
     faults.isolate(1);
     await new Promise((resolve) => setTimeout(resolve, isolatedMs));
     await faults.kill(1);
@@ -88,7 +90,7 @@ async function checkClaims(
     const missing = cluster.recorder.find('audit', `${topic}/${partition}`)[0]?.lost.length ?? -1;
     lost.set(acks, missing);
     story.observe(
-      `At acks=${acks}, ${missing || 'none'} of ${writer.acknowledged} successful sends were lost.`,
+      `At acks=${acks}, ${missing === 0 ? 'none' : formatCount(missing)} of ${formatCount(writer.acknowledged)} successful sends were lost.`,
     );
   }
   const p50 = (acks: Acks): number =>

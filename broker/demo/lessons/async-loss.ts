@@ -4,7 +4,8 @@
  * until an operator accepts the loss.
  */
 import type { Acks } from '../../../client/index.ts';
-import { partitionInfo, readReplica, until, waitForLeader } from '../../testing/cluster-view.ts';
+import type { TopicPartition } from '../../../proto/model/ids.ts';
+import { partitionInfo, until, waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { formatNodes } from '../sentences.ts';
@@ -48,7 +49,7 @@ async function crashIsolatedLeader(
   );
 
   story.chapter(
-    'Node 1 leads three partitions, each with one committed record. Then it loses its network.',
+    'Node 1 leads three partitions, each with one committed record. Then it is cut off from the other nodes.',
   );
   faults.isolate(1);
   story.step('One record is sent to each partition, each at a different acks level.');
@@ -79,7 +80,7 @@ async function crashIsolatedLeader(
     await waitForLeader(client, { topic, partition }, 3);
     const survives = acks !== 'leader';
     for (const nodeId of placement) {
-      const found = await readValues(cluster, { topic, partition, nodeId }, survives ? 2 : 1);
+      const found = await readValues(cluster, { topic, partition }, nodeId);
       claims.equals(
         `Node ${nodeId} ${survives ? 'has' : 'lost'} the record written at acks=${acks}.`,
         found,
@@ -147,7 +148,7 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
     ({ leader }) => leader === 1,
     'node 1 leads',
   );
-  const found = await readValues(cluster, { ...payments, nodeId: 1 }, 1);
+  const found = await readValues(cluster, payments, 1);
   claims.equals('Nodes 2 and 3 stored the semi-sync record.', holders, [2, 3]);
   claims.equals('The partition waited for the operator.', leaderless, true);
   claims.equals('The partition reported what it was waiting for.', waitingFor !== '', true);
@@ -179,16 +180,10 @@ async function staysWithoutLeader({ client }: LessonCluster): Promise<boolean> {
   return true;
 }
 
-/** Reads a replica's values, waiting briefly for it to have `count` records. */
 async function readValues(
-  { client }: LessonCluster,
-  {
-    nodeId,
-    ...target
-  }: { readonly topic: string; readonly partition: number; readonly nodeId: number },
-  count: number,
+  cluster: LessonCluster,
+  target: TopicPartition,
+  node: number,
 ): Promise<string[]> {
-  const read = async () =>
-    (await readReplica(client, target, nodeId)).map(({ value }) => value.toString());
-  return until(read, (texts) => texts.length >= count, `${count} records`, 3_000).catch(read);
+  return (await cluster.readCaughtUp(target, node)).map(({ value }) => value.toString());
 }

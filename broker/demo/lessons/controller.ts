@@ -11,6 +11,7 @@ import type { SteadyWriter } from '../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { Probes, verifyReplicas } from '../probes.ts';
+import { formatCount, formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 const controllers = [4, 5, 6];
@@ -75,7 +76,7 @@ async function killActive(
   await writer.waitForAcks(20);
   const gapMs = writer.takeLongestGapMs();
   story.step(
-    `Controller ${next} has taken over. The longest gap between acknowledgements was ${gapMs.toFixed(0)} ms.`,
+    `Controller ${next} has taken over. The longest gap between acknowledgements was ${formatMs(gapMs)}.`,
   );
   story.explain(
     'Standbys continuously replicate and apply the metadata log, so taking over only requires winning an election.',
@@ -108,7 +109,7 @@ async function loseMajority(
   const before = writer.acknowledged;
   await writer.waitForAcks(50);
   story.step(
-    `Meanwhile, ${writer.acknowledged - before} more records are acknowledged at acks=all.`,
+    `Meanwhile, ${formatCount(writer.acknowledged - before)} more records are acknowledged at acks=all.`,
   );
   const created = await client.admin
     .createTopic({ name: 'never' }, { timeoutMs: 1_000 })

@@ -9,7 +9,13 @@ import type { Faults } from '../faults.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { verifyReplicas } from '../probes.ts';
-import { compareCandidates, formatList, formatMs } from '../sentences.ts';
+import {
+  compareCandidates,
+  formatCount,
+  formatList,
+  formatMs,
+  formatRecords,
+} from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 const partition = 'orders/0';
@@ -39,7 +45,7 @@ const failures: Readonly<Record<'crash' | 'freeze' | 'isolation', Failure>> = {
     repair: (faults, leader) => faults.resume(leader),
   },
   isolation: {
-    chapter: 'The leader loses its network.',
+    chapter: 'The leader is cut off from the other nodes.',
     explanation:
       'The controller must wait for the session timeout. Meanwhile the leader keeps appending records that no follower will ever get.',
     inject: (faults, leader) => faults.isolate(leader),
@@ -48,8 +54,12 @@ const failures: Readonly<Record<'crash' | 'freeze' | 'isolation', Failure>> = {
 };
 
 export const failoverLesson: Lesson = {
-  takeaway:
-    'Replicas fence the old leader before they report their logs, and the controller elects from those reports. The new leader therefore has every record that was acknowledged at acks=all or semi-sync.',
+  takeaway(recording) {
+    const lost = recording.find('audit').flatMap((audit) => audit.lost).length;
+    return lost === 0
+      ? 'Replicas fence the old leader before they report their logs, and the controller elects from those reports. The new leader therefore has every record that was acknowledged at acks=all or semi-sync.'
+      : `This failover lost ${formatRecords(lost)} that had been acknowledged, and the producer was never told. At acks=leader, the old leader acknowledged writes that the new leader never got. Use acks=all or semi-sync for records that must survive.`;
+  },
   async play(stage) {
     const { story, claims, recording, choices } = stage;
     const acks = choices['acks'] as Acks;
@@ -82,6 +92,10 @@ export const failoverLesson: Lesson = {
     story.observe(
       `The producer went ${formatMs(gapMs)} without an acknowledgement. ${describePhases(cluster)}`,
     );
+    if (acks === 'leader' && failure === failures.isolation)
+      story.explain(
+        'The stall is shorter than the failover because the old leader kept acknowledging writes until its lease expired. No follower has those records.',
+      );
 
     story.chapter('The old leader returns as a follower, and catches up.');
     await failure.repair(cluster.faults, leader);
@@ -92,20 +106,25 @@ export const failoverLesson: Lesson = {
     recording.figure('Stall', formatMs(gapMs));
     await checkRecords(stage, cluster, writer);
     claims.atMost(
-      'The longest wait between acknowledgements was {} ms.',
+      'The longest gap between acknowledgements was {} ms.',
       gapMs,
       maxRecoveryMs + (failure === failures.crash ? 0 : sessionMs),
     );
     claims.atLeast('The new leader took over in epoch {}.', election.leaderEpoch, 2);
-    const winner = election.candidates.find(({ node }) => node === election.leader);
-    claims.equals(
-      'The new leader had the best report: highest verified epoch, then longest stored log.',
-      winner !== undefined &&
-        election.candidates.every((rival) => compareCandidates(winner, rival) <= 0),
-      true,
-    );
+    checkWinner(stage, election);
   },
 };
+
+/** The controller may decide on a single report, and then there is nothing to compare. */
+function checkWinner({ claims }: Stage, { leader, candidates }: Election): void {
+  if (candidates.length < 2) return;
+  const winner = candidates.find(({ node }) => node === leader);
+  claims.equals(
+    `Of the ${candidates.length} reports that the controller counted, none beat the new leader’s by verified epoch and then by log length.`,
+    winner !== undefined && candidates.every((rival) => compareCandidates(winner, rival) <= 0),
+    true,
+  );
+}
 
 async function waitForElection(cluster: LessonCluster): Promise<Election> {
   const elections = () => cluster.recorder.find('election', partition);
@@ -130,8 +149,11 @@ async function checkRecords(
 ): Promise<void> {
   await cluster.audit();
   const lost = cluster.recorder.find('audit', partition).flatMap((audit) => audit.lost);
+  const total = formatCount(writer.acknowledged);
   story.step(
-    `The log is read back. Of ${writer.acknowledged} acknowledged records, it lacks ${lost.length || 'none'}.`,
+    lost.length === 0
+      ? `The log is read back. It has all ${total} acknowledged records.`
+      : `The log is read back. It lacks ${formatCount(lost.length)} of the ${total} acknowledged records.`,
   );
   recording.figure('Lost', lost.length);
   recording.figure('Failed sends', writer.failed);
@@ -140,15 +162,16 @@ async function checkRecords(
     claims.equals('The producer saw {failed send}.', writer.failed, 0);
     return;
   }
-  const { candidates } = await waitForElection(cluster);
-  const replicatedEnd = Math.max(...candidates.map(({ storedEnd }) => storedEnd));
-  const wasReplicated = ({ offset }: (typeof lost)[number]): boolean =>
-    (offset ?? 0) < replicatedEnd;
+  // A follower whose report came late may have had more, so only the winner's report is a promise.
+  const { leader, candidates } = await waitForElection(cluster);
+  const reportedEnd = candidates.find(({ node }) => node === leader)?.storedEnd ?? Infinity;
   claims.equals(
-    'Every record that had reached a follower survived.',
-    lost.filter(wasReplicated).length,
+    `Every record below offset ${formatCount(reportedEnd)}, where the new leader’s log ended, survived.`,
+    lost.filter(({ offset }) => (offset ?? 0) < reportedEnd).length,
     0,
   );
+  if (choices['failure'] === 'isolation')
+    claims.atLeast('The isolated leader acknowledged {record} that the log lost.', lost.length, 1);
   story.explain(
     'At acks=leader, a record is at risk from its acknowledgement until a follower has it. That moment is so short that a crash often loses nothing. An isolated leader stretches it until its lease expires.',
   );

@@ -8,6 +8,7 @@ import type { Client } from '../../../client/index.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
+import { formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 interface Invoice {
@@ -74,7 +75,7 @@ async function takeOver(stage: Stage, cluster: LessonCluster, topic: 'guarded' |
   worker.kill('SIGSTOP');
   story.act(
     'fault',
-    `A is about to write invoice 3 when it is frozen (SIGSTOP). Its TTL is ${ttlMs} ms.`,
+    `A is about to write invoice 3 when it is frozen (SIGSTOP). Its TTL is ${formatMs(ttlMs)}.`,
   );
 
   await using lock = await client.lock(topic);

@@ -11,6 +11,7 @@ import { waitForLeader } from '../../testing/cluster-view.ts';
 import { clientNodeId } from '../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
+import { formatCount, formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 const bytesPerSecond = 500_000;
@@ -56,7 +57,7 @@ async function measureThroughput(
   const value = Buffer.alloc(bulkValueBytes, 'x');
   await Promise.all(Array.from({ length: bulkRecords }, () => producer.send({ ...bulk, value })));
   story.chapter(
-    `${(bulkRecords * bulkValueBytes) / 1e6} MB are written. Three readers read them, with each node limited to ${bytesPerSecond / 1e3} KB/s.`,
+    `${(bulkRecords * bulkValueBytes) / 1e6} MB are written. Three readers read them, with each node limited to ${formatCount(bytesPerSecond / 1e3)} KB/s.`,
   );
   for (const { id } of cluster.brokers) processes.network.slow(id, clientNodeId, bytesPerSecond);
   const nodes = cluster.brokers.map(({ id }) => id);
@@ -65,9 +66,9 @@ async function measureThroughput(
     bulk,
     nodes.map(() => leader),
   );
-  story.step(`Reading from the leader, they get ${(leaderRate / 1e3).toFixed(0)} KB/s in total.`);
+  story.step(`Reading from the leader, they get ${formatCount(leaderRate / 1e3)} KB/s in total.`);
   const spreadRate = await readRate(client, bulk, nodes);
-  story.step(`Reading from one replica each, they get ${(spreadRate / 1e3).toFixed(0)} KB/s.`);
+  story.step(`Reading from one replica each, they get ${formatCount(spreadRate / 1e3)} KB/s.`);
   processes.network.heal();
   recording.bars('Total throughput of three readers', 'KB/s', [
     { label: 'all from the leader', value: leaderRate / 1e3 },
@@ -131,7 +132,7 @@ async function measureStaleness(
   const report = (age: (node: number) => number): void => {
     for (const node of [leader, other, slow])
       story.observe(
-        `On node ${node}${node === leader ? ', the leader' : ''}, the median record is ${age(node).toFixed(0)} ms old when it is read.`,
+        `On node ${node}${node === leader ? ', the leader' : ''}, the median record is ${formatMs(age(node))} old when it is read.`,
       );
   };
   story.chapter(

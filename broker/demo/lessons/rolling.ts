@@ -1,6 +1,7 @@
 /** Restarts every node in turn under load. Controlled shutdown ensures that no send fails. */
 import type { Lesson } from '../lesson.ts';
 import { verifyReplicas } from '../probes.ts';
+import { formatMs } from '../sentences.ts';
 
 export const rollingLesson: Lesson = {
   takeaway:
@@ -30,7 +31,7 @@ export const rollingLesson: Lesson = {
       const gapMs = writer.takeLongestGapMs();
       gaps.push({ label: `restart of node ${node.id}`, value: gapMs });
       story.step(
-        `All three replicas are in sync again. The longest time without an acknowledgement was ${gapMs.toFixed(0)} ms.`,
+        `All three replicas are in sync again. The longest time without an acknowledgement was ${formatMs(gapMs)}.`,
       );
       pids.add(node.pid);
     }

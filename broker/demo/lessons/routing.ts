@@ -6,7 +6,7 @@ import { type Client, type ReaderOptions, Session } from '../../../client/index.
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatList } from '../sentences.ts';
+import { formatList, formatMs } from '../sentences.ts';
 
 const waitMs = 800;
 
@@ -54,7 +54,9 @@ export const routingLesson: Lesson = {
     );
     const waiting = readNewest(client, { ...target, readFrom: behind, session });
     const early = await Promise.race([waiting, timeoutAfter(waitMs)]);
-    story.step(`With the session token, the same read has returned ${early} after ${waitMs} ms.`);
+    story.step(
+      `With the session token, the same read has returned ${early} after ${formatMs(waitMs)}.`,
+    );
     const elsewhere = await readNewest(client, { ...target, readFrom: 'nearest', session });
     story.step(`The same read from any replica returns "${elsewhere}" immediately.`);
     story.explain(

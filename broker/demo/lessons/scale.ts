@@ -6,6 +6,7 @@ import type { Client } from '../../../client/index.ts';
 import { waitForLeader } from '../../testing/cluster-view.ts';
 import { clientNodeId } from '../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
+import { formatCount } from '../sentences.ts';
 
 /** Low enough that this cap, not the machine, is the bottleneck. */
 const bytesPerSecond = 300_000;
@@ -71,7 +72,7 @@ export const scaleLesson: Lesson = {
       );
       const bytes = await writeRate(client, layout);
       rate.set(layout.topic, bytes);
-      story.step(`With ${layout.description}, ${(bytes / 1e3).toFixed(0)} KB/s are acknowledged.`);
+      story.step(`With ${layout.description}, ${formatCount(bytes / 1e3)} KB/s are acknowledged.`);
     }
     story.explain(
       'Every record of a partition goes through its leader, so only leaders on other nodes add capacity. This lesson limits client traffic only. On a real network, replication consumes bandwidth too.',

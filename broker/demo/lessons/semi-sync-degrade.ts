@@ -66,7 +66,7 @@ export const semiSyncDegradeLesson: Lesson = {
     const failed = await strictProbes.send(client, strict, { acks, timeoutMs: timeoutMs + 700 });
     story.observe(`A write to "strict" ${describe(failed)}.`);
     story.explain(
-      'The failed write to "strict" may still be stored, so its outcome is maybe-written. MySQL’s semi-sync also degrades on a timeout, but without notifying clients. Here every receipt is flagged, the node logs an event, and a gauge rises.',
+      'The failed write to "strict" may still be stored, and its error says so. MySQL’s semi-sync also degrades on a timeout, but without notifying clients. Here every receipt is flagged, the node logs an event, and a gauge rises.',
     );
 
     story.chapter('The followers return.');
@@ -94,7 +94,11 @@ async function checkClaims(
 ): Promise<void> {
   // The receipt may arrive before the log line does.
   const log = () => Promise.resolve(leader.log.join(''));
-  const events = await until(log, (text) => text.includes(recovery), recovery).catch(log);
+  const events = await until(
+    log,
+    (text) => text.includes(recovery),
+    'the leader to log that semi-sync has resumed',
+  );
   recording.figure('First degraded write', formatMs(degraded.latencyMs));
   recording.figure('Next write', formatMs(next.latencyMs));
   recording.bars('Time until each write was acknowledged', 'ms', [
@@ -129,7 +133,7 @@ async function checkClaims(
     [1, 0],
   );
   claims.equals(
-    'The write to "strict" failed as maybe-written.',
+    'The write to "strict" failed, and the producer was told that it may have been written.',
     failed.text.split(', ')[1] ?? '',
     'maybe-written',
   );

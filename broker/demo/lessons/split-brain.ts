@@ -29,6 +29,9 @@ export const splitBrainLesson: Lesson = {
     story.chapter(
       `Node ${old.id} leads a partition with one committed record. Then the network splits, and one client stays on its side.`,
     );
+    story.explain(
+      'Nodes 1, 2 and 3 are brokers. Node 4 is the controller: it elects leaders, and stores no records.',
+    );
     faults.isolate(old.id);
     const early = await minorityProbes.send(minority, target, {
       acks: 'leader',
@@ -36,7 +39,7 @@ export const splitBrainLesson: Lesson = {
     });
     story.step(`On the isolated side, a write at acks=leader ${early.phrase}.`);
     story.explain(
-      'The leader’s lease from the controllers has not expired yet, and acks=leader needs no other node. This record can be lost.',
+      'The leader’s lease from the controller has not expired yet, and acks=leader needs no other node. This record can be lost.',
     );
     story.step(
       'The isolated client also sends a write at acks=all, which has to wait for the followers.',
@@ -65,7 +68,7 @@ export const splitBrainLesson: Lesson = {
       `The old leader’s lease has expired, so its next write at acks=leader ${late.phrase}.`,
     );
     story.explain(
-      'Without a majority of the controllers, the lease expires and acks=leader writes are rejected. acks=all writes cannot complete either: the old leader’s ISR still includes the other replicas, and they reject its epoch.',
+      'Without the controller, the lease expires and acks=leader writes are rejected. acks=all writes cannot complete either: the old leader’s ISR still includes the other replicas, and they reject its epoch.',
     );
 
     story.chapter('The two sides meet again.');
@@ -120,9 +123,9 @@ async function checkClaims(
     results.early.text,
     'acknowledged',
   );
-  claims.equals('That record survived on {node}.', nodesWithLostRecord, 0);
+  claims.equals('That record was lost: no replica has it.', nodesWithLostRecord, 0);
   claims.equals(
-    'On the isolated leader, a write at acks=all failed as maybe-written.',
+    'On the isolated leader, a write at acks=all failed, and the producer was told that it may have been written.',
     results.atAll.text.split(', ')[1] ?? '',
     'maybe-written',
   );

@@ -98,9 +98,12 @@ function nodeStatus(node: NodeRow): readonly [label: string, tone: Tone] {
   return [node.state === 'controller' ? 'running' : 'active', 'good'];
 }
 
-export function formatRoles({ voter, state, rack }: NodeRow): string {
+/** A voter that is down is neither active nor standing by, whatever the metadata says. */
+export function formatRoles({ id, voter, state, rack }: NodeRow): string {
   const labels = { active: 'active controller', voter: 'standby controller', learner: 'learner' };
-  const controller = voter && (store.isHealthKnown ? labels[voter] : 'controller');
+  const condition = store.controls.nodes.find((node) => node.id === id)?.condition ?? 'running';
+  const isDown = state === 'fenced' || ['killed', 'paused', 'starting'].includes(condition);
+  const controller = voter && (store.isHealthKnown && !isDown ? labels[voter] : 'controller');
   return [state !== 'controller' && 'broker', controller, rack && `rack ${rack}`]
     .filter(Boolean)
     .join(', ');

@@ -28,10 +28,15 @@ export interface PartitionScene {
   readonly lost: readonly AcknowledgedRecord[];
   /** The election in progress, or the one that ended in this chapter. */
   readonly election:
-    | { readonly candidates: readonly Candidate[]; readonly result?: Election }
+    | { readonly candidates: readonly ShownCandidate[]; readonly result?: Election }
     | undefined;
   /** Where the log ends at its longest, over the whole recording. */
   readonly maxLogEnd: number;
+}
+
+export interface ShownCandidate extends Candidate {
+  /** Set if the report was sent, but the controller decided before it arrived. */
+  readonly isLate?: boolean;
 }
 
 export interface ReplicaScene {
@@ -130,7 +135,7 @@ export class Replay {
           result,
           candidates:
             result.candidates.length > 0
-              ? result.candidates
+              ? withLateReports(result.candidates, candidates)
               : candidates.filter((report) => report.atMs <= result.atMs),
         }
       : state.leader === null
@@ -153,6 +158,14 @@ export class Replay {
       ),
     };
   }
+}
+
+function withLateReports(
+  counted: readonly Candidate[],
+  sent: readonly Candidate[],
+): ShownCandidate[] {
+  const late = sent.filter((report) => !counted.some(({ node }) => node === report.node));
+  return [...counted, ...late.map((report) => ({ ...report, isLate: true }))];
 }
 
 type Named = Pick<PartitionState, 'cluster' | 'partition'>;

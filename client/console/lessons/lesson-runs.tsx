@@ -25,19 +25,27 @@ export function LessonRuns({
   const [chosen, choose] = useState({ tab: '', latest: '' });
   const latest = runs.at(-1);
   if (latest === undefined) return null;
-  const compared = runs.filter(({ replay }) =>
+  const decided = runs.filter(({ replay }) =>
     replay.all('verdict').some(({ outcome }) => outcome === 'holds' || outcome === 'fails'),
   );
+  const compared = decided.filter((run) => !isRepeated(run, decided));
   const canCompare = compared.length > 1;
   const defaultTab = canCompare && compared.includes(latest) ? comparisonTab : latest.id;
-  const tab = chosen.latest === latest.id ? chosen.tab : defaultTab;
+  const isChoiceShown = chosen.tab === comparisonTab || runs.some(({ id }) => id === chosen.tab);
+  const tab = chosen.latest === latest.id && isChoiceShown ? chosen.tab : defaultTab;
   const shown = runs.find(({ id }) => id === tab);
   const varied = (lesson.choices ?? []).filter(({ name }) =>
     runs.some(({ choices }) => choices[name] !== latest.choices[name]),
   );
   const titleOf = ({ choices }: ShownRun): string =>
     formatChoices(Object.fromEntries(varied.map(({ name }) => [name, choices[name] ?? ''])));
-  const tabs = runs.map((run) => ({ id: run.id, title: titleOf(run) }));
+  const tabs = runs.map((run) => ({
+    id: run.id,
+    title: isRepeated(run, runs) ? `Previous run ${titleOf(run)}` : titleOf(run) || 'Latest run',
+  }));
+  const shared = Object.entries(latest.choices).filter(
+    ([name]) => !varied.some((choice) => choice.name === name),
+  );
   if (canCompare) tabs.unshift({ id: comparisonTab, title: 'Side by side' });
   return (
     <>
@@ -53,6 +61,9 @@ export function LessonRuns({
               {title}
             </button>
           ))}
+          {shared.length > 0 && (
+            <span class="muted">Every run has {formatChoices(Object.fromEntries(shared))}.</span>
+          )}
         </div>
       )}
       {shown ? (
@@ -61,6 +72,13 @@ export function LessonRuns({
         <Comparison runs={compared} titleOf={titleOf} />
       )}
     </>
+  );
+}
+
+/** Whether a later one of `runs` has the same choices. */
+function isRepeated(run: ShownRun, runs: readonly ShownRun[]): boolean {
+  return (
+    runs.findLast(({ choices }) => formatChoices(choices) === formatChoices(run.choices)) !== run
   );
 }
 
@@ -89,7 +107,7 @@ function Comparison({
               </Panel>
             ))}
             <Charts replay={replay} peers={replays} />
-            {verdict && <VerdictBanner verdict={{ ...verdict, text: '' }} />}
+            <VerdictBanner replay={replay} isBrief />
             {verdict && <Checks verdict={verdict} />}
           </section>
         );

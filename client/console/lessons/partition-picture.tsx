@@ -2,14 +2,20 @@
  * Draws one moment of a partition: each replica's log coloured by leader epoch, what the producer
  * has been told, and the election if there is one.
  */
-import type { Candidate } from '../../../proto/console/lessons.ts';
 import { type Column, DataTable } from '../components/data-table.tsx';
 import { type Parent, Pill } from '../components/layout.tsx';
 import { spanStyle } from '../components/replica-bars.tsx';
 import { formatCount, plural } from '../core/format.ts';
+import { withoutLost } from '../core/lost-records.ts';
 import { type OffsetScale, scalePosition } from '../core/offset-scale.ts';
 import { replicaRole, roleLabels } from '../core/partition-health.ts';
-import { epochRanges, type PartitionScene, type ReplicaScene, sceneScale } from '../core/replay.ts';
+import {
+  epochRanges,
+  type PartitionScene,
+  type ReplicaScene,
+  type ShownCandidate,
+  sceneScale,
+} from '../core/replay.ts';
 
 interface Props {
   readonly scene: PartitionScene;
@@ -45,8 +51,8 @@ export function PartitionPicture({
             {leader === null ? 'no leader' : `leader ${leader}`} · epoch {leaderEpoch}
           </Pill>
           <Pill tone={isrTone}>
-            ISR {isr.toSorted((a, b) => a - b).join(', ') || 'empty'}
-            {isBelowMinimum && ` · below the minimum of ${minInsyncReplicas}`}
+            ISR: {formatIsr(isr)}
+            {isBelowMinimum && ` · ${plural(isr.length, 'replica')}, minimum ${minInsyncReplicas}`}
           </Pill>
         </div>
       </div>
@@ -54,12 +60,20 @@ export function PartitionPicture({
         <ReplicaRow key={replica.node} scene={scene} scale={scale} replica={replica} />
       ))}
       {scene.acknowledged && <ProducerRow scene={scene} scale={scale} />}
+      {[...new Set(scene.lost.map((record) => record.leaderEpoch))].map((epoch) => (
+        <LostRow key={epoch} scene={scene} scale={scale} epoch={epoch} />
+      ))}
       <OffsetAxis scale={scale} />
       {election && (
         <ElectionCard election={election} leaderEpoch={leaderEpoch} isCompact={isCompact} />
       )}
     </section>
   );
+}
+
+function formatIsr(isr: readonly number[]): string {
+  if (isr.length === 0) return 'empty';
+  return `${isr.length === 1 ? 'node' : 'nodes'} ${isr.toSorted((a, b) => a - b).join(', ')}`;
 }
 
 function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: ReplicaScene }) {
@@ -130,9 +144,28 @@ function ProducerRow({ scene: { acknowledged, lost }, scale }: Props) {
         <b>Producer</b>
       </div>
       <Lane scale={scale} kind="">
-        {acknowledged?.ranges.map(([from, to], index) => (
+        {withoutLost(acknowledged?.ranges ?? [], lost).map(([from, to], index) => (
           <i key={index} class="bar-acknowledged" style={spanOf(scale, from, to)} />
         ))}
+      </Lane>
+      <div class="log-offsets">
+        <span>
+          <b>{formatCount(acknowledged?.count ?? 0)}</b> acked
+        </span>
+      </div>
+    </div>
+  );
+}
+
+/** The lost records of one epoch get their own row, because a later epoch reuses their offsets. */
+function LostRow({ scene, scale, epoch }: Props & { readonly epoch: number | null }) {
+  const lost = scene.lost.filter(({ leaderEpoch }) => leaderEpoch === epoch);
+  return (
+    <div class="log-row log-producer">
+      <div class="log-name bad">
+        {epoch === null ? 'Sent at acks=none' : `Acked in epoch ${epoch}`}
+      </div>
+      <Lane scale={scale} kind="">
         {lost.map(
           ({ offset }) =>
             offset !== null && (
@@ -146,10 +179,7 @@ function ProducerRow({ scene: { acknowledged, lost }, scale }: Props) {
         )}
       </Lane>
       <div class="log-offsets">
-        <span>
-          <b>{formatCount(acknowledged?.count ?? 0)}</b> acked
-          {lost.length > 0 && <b class="bad">, {formatCount(lost.length)} lost</b>}
-        </span>
+        <b class="bad">{formatCount(lost.length)} lost</b>
       </div>
     </div>
   );
@@ -203,15 +233,17 @@ function ElectionCard({
   readonly leaderEpoch: number;
 }) {
   const sorted = candidates.toSorted((a, b) => a.node - b.node);
-  const columns: Column<Candidate>[] = [
+  const columns: Column<ShownCandidate>[] = [
     { title: 'Candidate', cell: ({ node }) => `Node ${node}` },
     { title: 'Verified epoch', cell: ({ verifiedEpoch }) => verifiedEpoch },
     { title: 'Log ends at', cell: ({ storedEnd }) => formatCount(storedEnd) },
     {
       title: 'Result',
-      cell: ({ node, isSuspect }) =>
+      cell: ({ node, isSuspect, isLate }) =>
         node === result?.leader ? (
           <Pill tone="good">★ elected</Pill>
+        ) : isLate ? (
+          <Pill tone="warn">late, not counted</Pill>
         ) : isSuspect ? (
           'may have lost data'
         ) : (
@@ -231,8 +263,8 @@ function ElectionCard({
         <p class="muted">
           {sorted
             .map(
-              ({ node, verifiedEpoch, storedEnd }) =>
-                `Node ${node} reported epoch ${verifiedEpoch} and offset ${formatCount(storedEnd)}.`,
+              ({ node, verifiedEpoch, storedEnd, isLate }) =>
+                `Node ${node} reported epoch ${verifiedEpoch} and offset ${formatCount(storedEnd)}${isLate ? ', too late to count' : ''}.`,
             )
             .join(' ')}
         </p>

@@ -1,5 +1,5 @@
 /** The controls of a replay: step, play in slow motion, or scrub along the leadership history. */
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { NarrationStyle } from '../../../proto/console/lessons.ts';
 import { LeadershipStrip } from '../components/leadership-strip.tsx';
 import { spanStyle } from '../components/replica-bars.tsx';
@@ -26,12 +26,16 @@ export const stepSigns: Readonly<Record<NarrationStyle, string>> = {
   election: '★',
 };
 
+/** The steps whose signs are drawn above the timeline. */
+const markedStyles: readonly NarrationStyle[] = ['fault', 'repair', 'election'];
+
 /** Keeps the position in a replay. Until the user moves it, it stays at `initial`. */
 export function usePlayback(replay: Replay, initial: 'start' | 'end') {
   const [chosenMs, setChosenMs] = useState<number>();
   const [isPlaying, setPlaying] = useState(false);
   const atMs = chosenMs ?? (initial === 'start' ? replay.startMs : replay.endMs);
-  useEffect(() => {
+  // A layout effect is cleaned up before the next frame, which would otherwise undo a seek.
+  useLayoutEffect(() => {
     if (!isPlaying) return undefined;
     let [positionMs, lastFrameMs] = [atMs, performance.now()];
     let frame = requestAnimationFrame(function advance() {
@@ -106,7 +110,7 @@ export function Player({ playback, scene }: PlayerProps) {
       <div class="scrubber" title={scene && `Leader and ISR history of ${scene.name}`}>
         <div class="scrubber-signs" aria-hidden="true">
           {steps
-            .filter(({ style }) => ['fault', 'repair', 'election'].includes(style))
+            .filter(({ style }) => markedStyles.includes(style))
             .map((step) => (
               <span
                 key={step.atMs}
@@ -129,7 +133,28 @@ export function Player({ playback, scene }: PlayerProps) {
           onInput={(event) => seek(event.currentTarget.valueAsNumber)}
         />
       </div>
+      <TimelineLegend />
     </section>
+  );
+}
+
+function TimelineLegend() {
+  const bands = { leads: 'leader', 'in-sync': 'in the ISR', out: 'out of the ISR' };
+  return (
+    <p class="legend">
+      {Object.entries(bands).map(([kind, label]) => (
+        <span key={kind} class="key">
+          <i class={`band-${kind}`} />
+          {label}
+        </span>
+      ))}
+      {markedStyles.map((style) => (
+        <span key={style} class="key">
+          <b class={`sign-${style}`}>{stepSigns[style]}</b>
+          {style}
+        </span>
+      ))}
+    </p>
   );
 }
 

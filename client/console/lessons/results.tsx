@@ -4,6 +4,7 @@ import {
   type Audit,
   type Bars,
   explainFailure,
+  type FactOf,
   type Failover,
   outcomeSentences,
   type Verdict,
@@ -13,6 +14,7 @@ import { Panel, Tile } from '../components/layout.tsx';
 import { spanStyle } from '../components/replica-bars.tsx';
 import { type ChartLine, type ChartMark, TimeChart } from '../components/time-chart.tsx';
 import { formatCompact, formatCount, formatDuration, plural } from '../core/format.ts';
+import { type LostRange, lostRanges } from '../core/lost-records.ts';
 import { byName, nameOf, type Replay } from '../core/replay.ts';
 import type { Position } from './player.tsx';
 
@@ -20,21 +22,41 @@ interface Props {
   readonly replay: Replay;
 }
 
-export function VerdictBanner({ verdict: { outcome, text } }: { readonly verdict: Verdict }) {
-  const tone = outcome === 'holds' ? 'good' : outcome === 'fails' ? 'bad' : 'warn';
+/** A claim can hold although records were lost, which must not look like a success. */
+export function VerdictBanner({ replay, isBrief = false }: Props & { readonly isBrief?: boolean }) {
+  const [verdict] = replay.all('verdict');
+  if (verdict === undefined) return null;
+  const { outcome, text } = verdict;
+  const hasLoss = replay.all('figure').some(isLoss);
+  const tone = outcome === 'fails' ? 'bad' : outcome === 'holds' && !hasLoss ? 'good' : 'warn';
   return (
     <p class={`verdict verdict-${tone}`} data-outcome={outcome}>
-      <b>{outcomeSentences[outcome]}</b> {text}
+      <b>{outcomeSentences[outcome]}</b> {(!isBrief || hasLoss) && text}
     </p>
   );
 }
+
+function isLoss({ name, value }: FactOf<'figure'>): boolean {
+  return name === 'Lost' && value !== '0';
+}
+
+const figureNotes: Readonly<Record<string, string>> = {
+  Stall: 'longest gap between acknowledgements',
+  Lost: 'acknowledged records',
+};
 
 export function Figures({ replay }: Props) {
   const figures = replay.all('figure');
   return figures.length === 0 ? null : (
     <dl class="tiles">
-      {figures.map(({ name, value }) => (
-        <Tile key={name} name={name} value={value} />
+      {figures.map((figure) => (
+        <Tile
+          key={figure.name}
+          name={figure.name}
+          value={figure.value}
+          note={figureNotes[figure.name] ?? ''}
+          tone={isLoss(figure) ? 'bad' : 'plain'}
+        />
       ))}
     </dl>
   );
@@ -128,9 +150,24 @@ const auditColumns: readonly Column<Audit>[] = [
   },
 ];
 
+const rangeColumns: readonly Column<LostRange & { readonly name: string }>[] = [
+  { title: 'Lost from', cell: ({ name }) => name },
+  { title: 'Offsets', cell: formatOffsets },
+  { title: 'Records', cell: ({ count }) => formatCount(count) },
+  { title: 'Epoch', cell: ({ leaderEpoch }) => leaderEpoch ?? '–' },
+  { title: 'Acks', cell: ({ acks }) => acks },
+];
+
+function formatOffsets({ offset, count }: LostRange): string {
+  if (offset === null) return '–';
+  return count === 1
+    ? formatCount(offset)
+    : `${formatCount(offset)} to ${formatCount(offset + count - 1)}`;
+}
+
 const lostColumns: readonly Column<AcknowledgedRecord & { readonly name: string }>[] = [
   { title: 'Lost from', cell: ({ name }) => name },
-  { title: 'Offset', cell: ({ offset }) => offset ?? '–' },
+  { title: 'Offset', cell: ({ offset }) => (offset === null ? '–' : formatCount(offset)) },
   { title: 'Epoch', cell: ({ leaderEpoch }) => leaderEpoch ?? '–' },
   { title: 'Acks', cell: ({ acks }) => acks },
   { title: 'Value', cell: ({ value }) => <code>{value}</code> },
@@ -142,6 +179,9 @@ export function Survivors({ replay }: Props) {
   const lost = audits.flatMap((audit) =>
     audit.lost.map((record) => ({ ...record, name: nameOf(audit) })),
   );
+  const ranges = audits.flatMap((audit) =>
+    lostRanges(audit.lost).map((range) => ({ ...range, name: nameOf(audit) })),
+  );
   return (
     <Panel title="Acknowledged records">
       <div class="stack">
@@ -151,14 +191,25 @@ export function Survivors({ replay }: Props) {
         </p>
         <DataTable columns={auditColumns} rows={audits} rowKey={nameOf} empty="" />
         {lost.length > 0 && (
-          <div class="lost-records">
+          <div class="lost-ranges">
+            <DataTable
+              columns={rangeColumns}
+              rows={ranges}
+              rowKey={({ name, leaderEpoch, offset }) => `${name} ${leaderEpoch} ${offset}`}
+              empty=""
+            />
+          </div>
+        )}
+        {lost.length > 0 && (
+          <details class="lost-records">
+            <summary>Every lost record</summary>
             <DataTable
               columns={lostColumns}
               rows={lost}
               rowKey={({ name, value }) => `${name} ${value}`}
               empty=""
             />
-          </div>
+          </details>
         )}
       </div>
     </Panel>

@@ -21,7 +21,7 @@ export function RunView({ replay }: { readonly replay: Replay }) {
   const { atMs } = playback;
   if (replay.steps.length === 0)
     return verdict ? (
-      <VerdictBanner verdict={verdict} />
+      <VerdictBanner replay={replay} />
     ) : (
       <p class="empty loading" role="status">
         Starting a cluster of its own for this lesson…
@@ -33,7 +33,7 @@ export function RunView({ replay }: { readonly replay: Replay }) {
     .filter((failover) => scenes.some(({ name }) => name === nameOf(failover)));
   return (
     <>
-      {verdict && <VerdictBanner verdict={verdict} />}
+      <VerdictBanner replay={replay} />
       {verdict && <Player playback={playback} scene={scenes[0]} />}
       <div class="stage">
         <Pictures scenes={scenes} />

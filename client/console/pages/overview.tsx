@@ -118,10 +118,8 @@ function BackupTile() {
   if (backup === undefined) return null;
   const value = backup.ageMs === null ? 'none' : formatAge(backup.ageMs);
   if (backup.isFailing)
-    return (
-      <Tile name="Recovery point" value={value} note="overdue, see cluster health" tone="bad" />
-    );
-  return <Tile name="Recovery point" value={value} note="age of the newest" />;
+    return <Tile name="Last backup" value={value} note="overdue, see cluster health" tone="bad" />;
+  return <Tile name="Last backup" value={value} note="age of the newest recovery point" />;
 }
 
 function healthTiles(partitions: readonly PartitionView[]): TileProps[] {

@@ -16,11 +16,15 @@ describe('checks in a demo lesson', () => {
     const claims = new Claims();
     for (const lost of [0, 1, 2]) claims.equals('It lost {record}.', lost, 0);
     claims.atMost('It took {} ms.', 12, 20);
+    claims.atMost('It took {} ms.', 2_345, 5_000);
+    claims.atLeast('It kept {record}.', 1_234, 1);
     expect(claims.all.map(({ claim }) => claim)).toEqual([
       'It lost no records.',
       'It lost 1 record.',
       'It lost 2 records.',
       'It took 12 ms.',
+      'It took 2.3 s.',
+      'It kept 1,234 records.',
     ]);
   });
 

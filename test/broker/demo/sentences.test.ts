@@ -17,9 +17,12 @@ describe('narration of events', () => {
     ],
     [
       '3: epoch 4 end 90, 1: epoch 4 end 90',
-      'Its log is as long as that of node 1, and a tie goes to the preferred replica.',
+      'Its log is as long as that of node 1, and a tie goes to the node that is earlier in the replica list.',
     ],
-    ['2: epoch 9 end 900 suspect, 3: epoch 4 end 90', 'No other intact replica reported its log.'],
+    [
+      '2: epoch 9 end 900 suspect, 3: epoch 4 end 90',
+      'Its log is the only intact one that the controller knew of when it decided.',
+    ],
     [
       '2: epoch 4 end 91 start 0, 3: epoch 4 end 90',
       'Node 2 had a better report, but was not eligible.',
@@ -31,6 +34,14 @@ describe('narration of events', () => {
       reports,
     });
     expect(parseElection(event)).toMatchObject({ leader: 3, leaderEpoch: 5, explanation });
+  });
+
+  it('says that a report which the controller did not count arrived after the decision', () => {
+    const fields = { leader: '1', leaderEpoch: '2', reports: '1: epoch 1 end 741' };
+    const event = controllerEvent('leader-elected', 'leader-lost', fields);
+    expect(describeEvent(4, event, [1, 3])?.[1]).toMatch(
+      /decided\. The report of node 3 arrived after the decision\.$/,
+    );
   });
 
   it('puts the details of an ISR change into words', () => {

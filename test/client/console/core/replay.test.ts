@@ -40,6 +40,17 @@ describe('replay of a lesson', () => {
     expect(sceneAt(199).election?.result).toEqual(election);
   });
 
+  it('keeps a report that the controller did not count, and marks it as late', () => {
+    const early = { ...election, candidates: election.candidates.slice(0, 1) };
+    const facts = failoverFacts.map((fact) => (fact === election ? early : fact));
+    expect(
+      sceneAt(150, facts).election?.candidates.map(({ node, isLate }) => [node, isLate]),
+    ).toEqual([
+      [2, undefined],
+      [3, true],
+    ]);
+  });
+
   it('marks a record as lost from the election of a leader that lacks it', () => {
     expect([149, 150].map((atMs) => sceneAt(atMs).lost)).toEqual([[], [lostRecord]]);
   });
