@@ -26,7 +26,7 @@ const browser = await chromium.launch({
 });
 try {
   const page = await browser.newPage({
-    viewport: { width: 1280, height: 830 },
+    viewport: { width: 1280, height: 852 },
     colorScheme: 'light',
   });
   await page.goto(dev.consoleUrl);

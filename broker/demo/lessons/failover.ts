@@ -58,7 +58,7 @@ export const failoverLesson: Lesson = {
     const lost = recording.find('audit').flatMap((audit) => audit.lost).length;
     return lost === 0
       ? 'Replicas fence the old leader before they report their logs, and the controller elects from those reports. The new leader therefore has every record that was acknowledged at acks=all or semi-sync.'
-      : `This failover lost ${formatRecords(lost)} that had been acknowledged, and the producer was never told. At acks=leader, the old leader acknowledged writes that the new leader never got. Use acks=all or semi-sync for records that must survive.`;
+      : `This failover lost ${formatRecords(lost)} that had been acknowledged. At acks=leader, the old leader acknowledged writes that the new leader never got. Use acks=all or semi-sync for records that must survive.`;
   },
   async play(stage) {
     const { story, claims, recording, choices } = stage;

@@ -45,7 +45,7 @@ export function PartitionPicture({
     <section class="picture" aria-label={name} data-partition={name}>
       <div class="card-head">
         <h3>{name}</h3>
-        <span class="muted">{caption}</span>
+        <span class="muted">{caption || `replica list: ${state.replicas.join(', ')}`}</span>
         <div class="actions">
           <Pill tone={leader === null ? 'bad' : 'good'}>
             {leader === null ? 'no leader' : `leader ${leader}`} · epoch {leaderEpoch}
