@@ -2,14 +2,14 @@
 
 const product = '^(proto|broker|controller|client)/';
 /** The folders that wire broker, controller and client together. */
-const compositionRoots = '^broker/(cli|demo|bench|testing|main)/';
+const compositionRoots = '^broker/(cli|demo|bench|mirror|testing|main)/';
 /** The web console's backend, which reaches its own cluster through a client that it is given. */
 const consoleBackend = '^broker/(console/|listeners/http/console-routes)';
 
 /** The folders of broker/. Each may import only those in later rows. */
 const brokerOrder = [
   ['cli'],
-  ['demo', 'bench'],
+  ['demo', 'bench', 'mirror'],
   ['testing'],
   ['main'],
   ['listeners'],

@@ -120,8 +120,6 @@ interface Preparation {
 
 const concurrentCopies = 4;
 const concurrentCalls = 16;
-/** This many fit in one request even with the longest metadata. */
-const offsetsPerCommit = 500;
 
 export class Restore {
   readonly source: RestoreSource;
@@ -341,11 +339,10 @@ export class Restore {
       ({ group }) => group,
     );
     await forEachConcurrent(byGroup, concurrentCalls, async ([group, entries]) => {
-      while (entries.length > 0)
-        if (!(await this.#target.commitOffsets(group, entries.splice(0, offsetsPerCommit))))
-          return this.#miss(
-            `the offsets of group "${group}" in "${topic}", because the group has members; stop them`,
-          );
+      if (!(await this.#target.commitOffsets(group, entries)))
+        this.#miss(
+          `the offsets of group "${group}" in "${topic}", because the group has members; stop them`,
+        );
     });
     const refusals = new Map<string, HighwaterError>();
     await forEachConcurrent(

@@ -389,6 +389,31 @@ export const commands: readonly LazyCommand[] = [
     load: async () => (await import('./backup-commands.ts')).backupTakeOverCommand,
   },
   {
+    name: 'mirror check',
+    summary: 'List what would and would not carry over from another cluster.',
+    load: async () => (await import('../mirror/check-command.ts')).mirrorCheckCommand,
+  },
+  {
+    name: 'mirror run',
+    summary: 'Copy topics and group offsets from Kafka or Highwater, keeping every offset.',
+    load: async () => (await import('../mirror/run-command.ts')).mirrorRunCommand,
+  },
+  {
+    name: 'mirror status',
+    summary: 'Show how far each mirrored partition is behind its source.',
+    load: async () => (await import('../mirror/switch-commands.ts')).mirrorStatusCommand,
+  },
+  {
+    name: 'mirror verify',
+    summary: 'Compare every mirrored record with its source.',
+    load: async () => (await import('../mirror/switch-commands.ts')).mirrorVerifyCommand,
+  },
+  {
+    name: 'mirror promote',
+    summary: 'Turn mirrors into ordinary topics, once the source is quiet.',
+    load: async () => (await import('../mirror/switch-commands.ts')).mirrorPromoteCommand,
+  },
+  {
     name: 'storage verify',
     summary: 'Check that a recovery point can be restored.',
     load: async () => (await import('./backup-commands.ts')).storageVerifyCommand,

@@ -5,10 +5,8 @@ import type { BrokerInfo, ClusterInfo } from '../../client/admin/cluster-admin.t
 import { ignoreUnavailable } from '../../client/admin/statistics.ts';
 import type { Client } from '../../client/client.ts';
 import { GroupCoordinatorClient } from '../../client/consumer/group-coordinator-client.ts';
-import { withoutEpochs } from '../../client/consumer/offset-committer.ts';
-import { addressOf, leaderOf } from '../../client/metadata/cluster-view.ts';
+import { CopyWriter, topicGone } from '../../client/copy-writer.ts';
 import { resolveStartInRange } from '../../client/reader/offset-resolver.ts';
-import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';
@@ -16,7 +14,7 @@ import { lockEpochSetting, stateHeapSetting } from '../../proto/model/broker-set
 import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId, TopicId } from '../../proto/model/ids.ts';
-import type { Offset, Revision } from '../../proto/model/offset.ts';
+import type { Revision } from '../../proto/model/offset.ts';
 import {
   brokerSettingName,
   preserveSettings,
@@ -32,13 +30,14 @@ import type { RestoredProgress } from '../queue/core/restored-progress.ts';
 const timeoutMs = 120_000;
 const aclsPerRequest = 500;
 
-export class ClientRestoreTarget implements RestoreTarget {
+export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
   readonly clusterId: ClusterId;
   readonly machineCount: number;
   readonly #client: Client;
   readonly #limits: Required<RequestOptions>;
 
   constructor(client: Client, cluster: ClusterInfo, signal: AbortSignal) {
+    super(client.context, { signal, timeoutMs });
     this.machineCount = new Set(
       cluster.brokers.map(({ nodeId, machine }) => machine ?? nodeId),
     ).size;
@@ -55,21 +54,6 @@ export class ClientRestoreTarget implements RestoreTarget {
       guard: config['guard.lock'] ?? '',
       origin: config['restored.from'] ?? '',
     }));
-  }
-
-  async bucketOwner(): Promise<string | undefined> {
-    try {
-      return (
-        await this.#client.context.calls.call(
-          adminService.describeBackup,
-          { topic: '' },
-          this.#limits,
-        )
-      ).owner;
-    } catch (caught) {
-      if (HighwaterError.from(caught).code === 'INVALID_CONFIG') return undefined;
-      throw caught;
-    }
   }
 
   async createTopic(topic: NewTopic, validateOnly: boolean): Promise<TopicId> {
@@ -110,48 +94,6 @@ export class ClientRestoreTarget implements RestoreTarget {
         'latest',
       )
     ).offset;
-  }
-
-  async append(target: TargetPartition, batches: Buffer): Promise<void> {
-    const { calls, metadata } = this.#client.context;
-    const { topic, topicId, partition } = target;
-    await calls.call(adminService.restoreRecords, { ...target, batches }, this.#limits, () => {
-      const leader = leaderOf(metadata.view, topicId, partition);
-      if (leader !== undefined) return addressOf(leader.broker);
-      if (!metadata.view.topicsById.has(topicId)) throw topicGone(topic);
-      throw new HighwaterError('LEADER_NOT_AVAILABLE', `${topic}/${partition} has no leader`);
-    });
-  }
-
-  async deleteRecords({ topic, partition }: TargetPartition, before: Offset): Promise<void> {
-    await this.#client.admin.deleteRecords(
-      { topic, partition, before: BigInt(before) },
-      this.#limits,
-    );
-  }
-
-  async commitOffsets(group: string, copies: readonly OffsetCopy[]): Promise<boolean> {
-    const { context } = this.#client;
-    const offsets = copies.map(({ topicId, partition, offset, leaderEpoch, metadata }) => ({
-      topicId,
-      topic: '',
-      partition,
-      position: { offset, leaderEpoch },
-      metadata: leaderEpoch === 0 ? withoutEpochs(metadata) : metadata,
-    }));
-    const coordinator = new GroupCoordinatorClient(context, group, this.#limits.signal);
-    const request = {
-      group,
-      memberId: '',
-      generation: 0,
-      owner: copies[0]?.owner,
-      offsets,
-      requestId: context.calls.requestId(),
-    };
-    const errors = await coordinator.commit(request, timeoutMs).finally(() => coordinator.close());
-    const error = errors.find((entry) => entry !== undefined);
-    if (error !== undefined && error.code !== 'GROUP_NOT_EMPTY') throw error;
-    return error === undefined;
   }
 
   async restoreQueue(
@@ -332,8 +274,4 @@ function sharedSettings(records: readonly MetadataRecord[]): Map<string, string>
       body?.kind === 'brokerConfigChanged' ? [...body.value.config] : [],
     ),
   );
-}
-
-function topicGone(name: string): HighwaterError {
-  return new HighwaterError('UNKNOWN_TOPIC', `topic "${name}" was deleted during its restore`);
 }

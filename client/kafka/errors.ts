@@ -9,6 +9,8 @@ const names = new Map<number, KafkaErrorName>(
 /** An unknown topic is among them, because brokers learn of a new one at different times. */
 const transient: ReadonlySet<KafkaErrorName | undefined> = new Set([
   'UNKNOWN_TOPIC_OR_PARTITION',
+  'UNKNOWN_TOPIC_ID',
+  'INCONSISTENT_TOPIC_ID',
   'LEADER_NOT_AVAILABLE',
   'NOT_LEADER_OR_FOLLOWER',
   'REQUEST_TIMED_OUT',
@@ -17,6 +19,7 @@ const transient: ReadonlySet<KafkaErrorName | undefined> = new Set([
   'NETWORK_EXCEPTION',
   'COORDINATOR_LOAD_IN_PROGRESS',
   'COORDINATOR_NOT_AVAILABLE',
+  'NOT_COORDINATOR',
   'NOT_ENOUGH_REPLICAS',
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'NOT_CONTROLLER',

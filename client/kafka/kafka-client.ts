@@ -6,9 +6,11 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { formatHostPort, isLoopback } from '../../proto/model/host-port.ts';
 import { parseAddress } from '../../proto/model/node-settings.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
+import type { Clock } from '../../proto/runtime/clock.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { dialSocket } from '../../proto/runtime/node/node-socket.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
+import type { ByteSocket } from '../../proto/runtime/socket.ts';
 import { KafkaConnection } from './connection.ts';
 import { checkKafkaResult } from './errors.ts';
 import { type KafkaLogin, signIn } from './sasl.ts';
@@ -20,6 +22,11 @@ export interface KafkaClientOptions {
   readonly login?: KafkaLogin | undefined;
   /** Lets PLAIN send its password to another machine without TLS. */
   readonly allowPlaintextPassword?: boolean;
+  /** Replaces the real clock and network in a simulation. */
+  readonly runtime?: {
+    readonly clock: Clock;
+    dial(address: string, open: (socket: ByteSocket) => KafkaConnection): Promise<KafkaConnection>;
+  };
 }
 
 /** A connection that has signed in, with the newest version of each API that its broker supports. */
@@ -32,10 +39,15 @@ const connectTimeoutMs = 10_000;
 /** The time that a broker gets for one request, and `retry` for all attempts. */
 export const kafkaTimeoutMs = 30_000;
 export const retryDelayMs = 50;
-/** Later versions identify topics by ID. */
-const lastVersionsByName: Readonly<Record<string, number>> = { Produce: 11, Fetch: 12 };
+/** Later versions identify topics by ID, or have another shape. */
+const lastVersionsByName: Readonly<Record<string, number>> = {
+  Produce: 11,
+  Fetch: 12,
+  OffsetFetch: 7,
+};
 
 export class KafkaClient implements Disposable {
+  readonly clock: Clock;
   readonly #options: KafkaClientOptions;
   readonly #sessions = new Map<string, Promise<Session>>();
   readonly #closed = new AbortController();
@@ -46,11 +58,17 @@ export class KafkaClient implements Disposable {
   /** Connections are opened on demand. */
   constructor(options: KafkaClientOptions) {
     this.#options = options;
+    this.clock = options.runtime?.clock ?? nodeClock;
   }
 
-  /** Asks each known broker in turn until one answers, and updates the addresses. */
-  async metadata(topics: readonly string[] = []): Promise<Decoded<typeof metadataApi.response>> {
-    const request = { topics: topics.map((name) => ({ name })), allowAutoTopicCreation: false };
+  /** Asks each known broker in turn until one answers, and updates the addresses. Null selects all topics. */
+  async metadata(
+    topics: readonly string[] | null = [],
+  ): Promise<Decoded<typeof metadataApi.response>> {
+    const request = {
+      topics: topics?.map((name) => ({ name })) ?? null,
+      allowAutoTopicCreation: false,
+    };
     let failure: unknown;
     for (const address of new Set([...this.#addresses.values(), ...this.#options.brokers])) {
       try {
@@ -80,14 +98,15 @@ export class KafkaClient implements Disposable {
     });
   }
 
-  /** Sends one request. Those to the same node are sent in order. */
+  /** Sends one request. Those to the same node are sent in order. `maxVersion` replaces the usual one. */
   send<Api extends KafkaApi>(
     node: number,
     api: Api,
     request: Encodable<Api['request']>,
+    maxVersion?: number,
   ): Promise<Decoded<Api['response']>> {
     const address = this.#addresses.get(node);
-    if (address !== undefined) return this.#sendTo(address, api, request);
+    if (address !== undefined) return this.#sendTo(address, api, request, maxVersion);
     return Promise.reject(new HighwaterError('CONNECTION_LOST', `broker ${node} is not running`));
   }
 
@@ -104,13 +123,13 @@ export class KafkaClient implements Disposable {
 
   /** Repeats `attempt` while it fails with a retriable error, for up to `kafkaTimeoutMs`. */
   async retry<Result>(attempt: () => Promise<Result>): Promise<Result> {
-    const deadlineMs = nodeClock.now() + kafkaTimeoutMs;
+    const deadlineMs = this.clock.now() + kafkaTimeoutMs;
     for (;;) {
       try {
         return await attempt();
       } catch (caught) {
-        if (!HighwaterError.from(caught).retriable || nodeClock.now() > deadlineMs) throw caught;
-        await sleep(nodeClock, retryDelayMs, this.#closed.signal);
+        if (!HighwaterError.from(caught).retriable || this.clock.now() > deadlineMs) throw caught;
+        await sleep(this.clock, retryDelayMs, this.#closed.signal);
       }
     }
   }
@@ -130,14 +149,19 @@ export class KafkaClient implements Disposable {
     address: string,
     api: Api,
     request: Encodable<Api['request']>,
+    maxVersion = lastVersionsByName[api.name] ?? api.versions[1],
   ): Promise<Decoded<Api['response']>> {
     if (this.#closed.signal.aborted) throw new HighwaterError('CLOSED', 'the client is closed');
     const opening = this.#sessions.get(address) ?? this.#open(address);
     this.#sessions.set(address, opening);
     try {
       const session = await opening;
-      return await withinTimeout(session.connection, kafkaTimeoutMs + connectTimeoutMs, () =>
-        session.connection.send(api, chooseVersion(session, api), request),
+      return await withinTimeout(
+        this.clock,
+        session.connection,
+        kafkaTimeoutMs + connectTimeoutMs,
+        () =>
+          session.connection.send(api, Math.min(newestVersion(session, api), maxVersion), request),
       );
     } catch (caught) {
       if (this.#sessions.get(address) === opening) this.#sessions.delete(address);
@@ -147,7 +171,7 @@ export class KafkaClient implements Disposable {
   }
 
   async #open(address: string): Promise<Session> {
-    const { tls, login, allowPlaintextPassword } = this.#options;
+    const { tls, login, allowPlaintextPassword, runtime } = this.#options;
     const isPrivate = tls !== undefined || isLoopback(parseAddress(address).host);
     if (login?.mechanism === 'PLAIN' && !isPrivate && !allowPlaintextPassword)
       throw new HighwaterError(
@@ -158,9 +182,10 @@ export class KafkaClient implements Disposable {
     let connection: KafkaConnection | undefined;
     try {
       const target = { ...parseAddress(address), tls, signal };
-      const opened = await dialSocket(target, (socket) => new KafkaConnection(socket));
+      const attach = (socket: ByteSocket) => new KafkaConnection(socket);
+      const opened = await (runtime?.dial(address, attach) ?? dialSocket(target, attach));
       connection = opened;
-      return await withinTimeout(opened, connectTimeoutMs, async () => {
+      return await withinTimeout(this.clock, opened, connectTimeoutMs, async () => {
         const { apiKeys } = await opened.send(apiVersionsApi, 0, {});
         if (login !== undefined) await signIn(opened, login);
         const maxVersions = new Map(apiKeys.map((api) => [api.apiKey, api.maxVersion]));
@@ -177,11 +202,12 @@ export class KafkaClient implements Disposable {
 
 /** Closes the connection if `run` takes too long, which fails its requests. */
 async function withinTimeout<Result>(
+  clock: Clock,
   connection: KafkaConnection,
   timeoutMs: number,
   run: () => Promise<Result>,
 ): Promise<Result> {
-  const timer = nodeClock.after(timeoutMs, () => connection.close());
+  const timer = clock.after(timeoutMs, () => connection.close());
   try {
     return await run();
   } finally {
@@ -189,10 +215,10 @@ async function withinTimeout<Result>(
   }
 }
 
-function chooseVersion({ connection, maxVersions }: Session, api: KafkaApi): number {
-  const [oldest, newest] = api.versions;
+function newestVersion({ connection, maxVersions }: Session, api: KafkaApi): number {
+  const [oldest] = api.versions;
   const theirs = maxVersions.get(api.key) ?? -1;
-  if (theirs >= oldest) return Math.min(theirs, lastVersionsByName[api.name] ?? newest);
+  if (theirs >= oldest) return theirs;
   throw new HighwaterError(
     'UNSUPPORTED_VERSION',
     `${connection.socket.remote} does not support version ${oldest} or later of ${api.name}`,

@@ -6,6 +6,7 @@
 import type { FlushMode } from './acks.ts';
 import { kafkaDefinitions } from './kafka-settings.ts';
 import { limits } from './limits.ts';
+import { isMirrorGuard } from './mirror.ts';
 import {
   findSetting,
   isValidSetting,
@@ -229,6 +230,16 @@ const appliedDefinitions = {
     description:
       'Set by a restore to the ID of the original topic and the number of the recovery point, so that it can be resumed. A + means that later records were restored too.',
   },
+  'mirrored.from': {
+    type: {
+      kind: 'text',
+      pattern: /^([!-~]{1,128}\/[\w-]{1,64})?$/,
+      expected: 'CLUSTER_ID/TOPIC_ID, or empty',
+    },
+    default: '',
+    description:
+      'Set by `highwater mirror` to the IDs of the source, so that it never mixes two topics.',
+  },
 } as const satisfies SettingTable;
 
 const definitions = { ...appliedDefinitions, ...kafkaDefinitions };
@@ -346,8 +357,9 @@ export function readTopicSettings(
   const read = <Name extends TopicSettingName>(name: Name) =>
     readTopicSetting(sourceOf(name), name);
   const keepsAll = read('cleanup.policy') === '';
+  const isMirror = isMirrorGuard(read('guard.lock'));
   const limit = (name: RetentionName | `local.${RetentionName}`) =>
-    keepsAll || read(name) < 0 ? undefined : read(name);
+    keepsAll || (isMirror && !name.startsWith('local.')) || read(name) < 0 ? undefined : read(name);
   const compacts = read('cleanup.policy').includes('compact');
   const remoteStorage = read('remote.storage.enable');
   const isTiered = remoteStorage && !compacts;

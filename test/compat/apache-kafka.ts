@@ -21,26 +21,60 @@ const singleNodeSettings = [
   'group.share.assignment.interval.ms=0',
 ];
 
+const clusterId = 'bWlncmF0aW9uLXNvdXJjZQ';
+
 /** Starts a single Apache Kafka node with its files in `directory`. It may not be listening yet. */
 export async function startKafka(
   context: TestContext,
   java: Java,
   directory: string,
-): Promise<AsyncDisposable & { address: string }> {
+  extraSettings: readonly string[] = [],
+): Promise<AsyncDisposable & { address: string; quorum: string }> {
   const [port, controllerPort] = await freePorts(2);
-  const address = `127.0.0.1:${port}`;
-  const settings = [
-    'node.id=1',
+  const [address, quorum] = [`127.0.0.1:${port}`, `1@127.0.0.1:${controllerPort}`];
+  const file = await format(java, directory, 1, [
     'process.roles=broker,controller',
     `listeners=PLAINTEXT://${address},CONTROLLER://127.0.0.1:${controllerPort}`,
+    `controller.quorum.voters=${quorum}`,
+    ...extraSettings,
+  ]);
+  return { ...java.start(context, 'kafka.Kafka', file), address, quorum };
+}
+
+/** Prepares a second broker for the node with this quorum, and returns a function that starts it. */
+export async function addKafkaBroker(
+  context: TestContext,
+  java: Java,
+  directory: string,
+  quorum: string,
+  extraSettings: readonly string[],
+): Promise<() => AsyncDisposable> {
+  const [port] = await freePorts(1);
+  const file = await format(java, directory, 2, [
+    'process.roles=broker',
+    `listeners=PLAINTEXT://127.0.0.1:${port}`,
+    `controller.quorum.voters=${quorum}`,
+    ...extraSettings,
+  ]);
+  return () => java.start(context, 'kafka.Kafka', file);
+}
+
+/** Resolves to the node's settings file. */
+async function format(
+  java: Java,
+  directory: string,
+  node: number,
+  own: readonly string[],
+): Promise<string> {
+  const settings = [
+    `node.id=${node}`,
     'controller.listener.names=CONTROLLER',
-    `controller.quorum.voters=1@127.0.0.1:${controllerPort}`,
-    `log.dirs=${join(directory, 'kafka')}`,
+    `log.dirs=${join(directory, `kafka-${node}`)}`,
     ...singleNodeSettings,
+    ...own,
   ];
-  const file = join(directory, 'server.properties');
+  const file = join(directory, `server-${node}.properties`);
   await writeFile(file, settings.join('\n'));
-  const clusterId = 'bWlncmF0aW9uLXNvdXJjZQ';
   await java.run('kafka.tools.StorageTool', 'format', '--cluster-id', clusterId, '--config', file);
-  return { ...java.start(context, 'kafka.Kafka', file), address };
+  return file;
 }

@@ -40,7 +40,7 @@ export class Violation extends Error {
 
 export class World {
   readonly seed: number;
-  readonly time = new VirtualTime();
+  readonly time: VirtualTime;
   readonly random: SeededRandom;
   readonly network: MemoryNetwork;
   readonly trace = new Trace();
@@ -49,8 +49,10 @@ export class World {
   readonly #checkers: Checker[] = [];
   #failure: Violation | undefined;
 
-  constructor(seed: number) {
+  /** Worlds that share their time can run side by side. */
+  constructor(seed: number, time = new VirtualTime()) {
     this.seed = seed;
+    this.time = time;
     this.random = new SeededRandom(seed);
     this.network = new MemoryNetwork(this.time.clock, this.random.fork('network'));
     this.time.observe(() => {

@@ -8,6 +8,7 @@ import {
 import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import { isMirrorGuard } from '../../../proto/model/mirror.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
@@ -335,9 +336,10 @@ export class AdminApi {
     admission.authorize(context, ...alterCluster());
     admission.authorize(context, 'write', { kind: 'topic', name: request.topic });
     requireLoaded(metadata.image);
-    return admission.audited(context, 'restoreRecords', request, () =>
-      restoreRecords(this.#options, request, responseDeadline(context, clock)),
-    );
+    const append = () => restoreRecords(this.#options, request, responseDeadline(context, clock));
+    // A mirror appends as often as a producer does. The audit log has the creation of its topics.
+    const isMirror = isMirrorGuard(topicNamed(metadata.image, request.topic)?.settings.guardLock);
+    return isMirror ? append() : admission.audited(context, 'restoreRecords', request, append);
   }
 
   async describeTopic(context: RequestContext, name: string): Promise<TopicDescription> {

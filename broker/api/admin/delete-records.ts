@@ -4,11 +4,14 @@ import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type WaitOptions, waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { type HostedPartitions, highWatermarkUnknown, noTopicId } from '../hosted-partitions.ts';
+import { refuseOtherGuard } from '../produce/closed-topics.ts';
 
 export interface DeleteRecordsRequest {
   readonly topic: string;
   /** If set, guards against a topic that was deleted and recreated under the same name. */
   readonly topicId?: TopicId | undefined;
+  /** If set, the topic must have this `guard.lock`. */
+  readonly topicGuard?: string | undefined;
   readonly partition: PartitionNumber;
   readonly beforeOffset: Offset | 'high-watermark';
 }
@@ -28,7 +31,9 @@ export async function deleteRecords(
   request: DeleteRecordsRequest,
   wait: Pick<WaitOptions, 'clock' | 'deadlineMs' | 'signal'>,
 ): Promise<{ logStartOffset: Offset }> {
-  const { replica, leadership } = findLeader(partitions, request, 'delete');
+  const { replica, leadership, topic } = findLeader(partitions, request, 'delete');
+  const refusal = refuseOtherGuard(request.topicGuard, topic.guardLock);
+  if (refusal !== undefined) throw failureToError(refusal);
   const subscribe = (wake: () => void) => replica.onceChanged(wake);
   const waitAsLeader = (condition: () => boolean): Promise<boolean> =>
     waitUntil(

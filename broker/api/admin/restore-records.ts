@@ -1,8 +1,9 @@
-/** Appends the batches of a backup at their original offsets, to a topic that is being restored. */
+/** Appends batches at their original offsets, to a topic that is being restored or mirrored. */
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { isRestoring, maxRestoredBatches } from '../../../proto/model/restore.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
@@ -42,8 +43,11 @@ export async function restoreRecords(
 ): Promise<void> {
   const headers = await validate(dependencies, request.batches);
   const { replica, topic } = findLeader(dependencies.partitions, request, 'restore');
-  if (!isRestoring(topic))
-    throw new HighwaterError('INVALID_REQUEST', `topic "${topic.name}" is not being restored`);
+  if (!isRestoring(topic) && topic.guardLock !== mirrorGuards.copying)
+    throw new HighwaterError(
+      'INVALID_REQUEST',
+      `topic "${topic.name}" is not being restored or mirrored`,
+    );
   const results = await Promise.all(
     headers.map((header) => append(replica, request.batches, header, deadlineMs)),
   );

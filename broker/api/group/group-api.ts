@@ -38,6 +38,7 @@ import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
+import { refuseOtherGuard } from '../produce/closed-topics.ts';
 import {
   type ClientStream,
   itemsPerTurn,
@@ -87,6 +88,8 @@ export interface GroupChange {
 export interface CommitOffsetsRequest extends GroupChange, Omit<Commit, 'offsets' | 'isRestore'> {
   /** In a restore, the principal that was charged for the group. */
   readonly owner?: string | undefined;
+  /** If set, each offset's topic must have this `guard.lock`. */
+  readonly topicGuard?: string | undefined;
   readonly offsets: readonly GroupOffset[];
   readonly transaction?: TransactionClaim | undefined;
 }
@@ -406,6 +409,9 @@ export class GroupApi {
     const code = isCheckedByAssignment(request) && topicId !== undefined ? undefined : unknown;
     if (topicId === undefined || code !== undefined || !isValidPosition(position))
       return refuse(code === undefined ? invalidPosition(position) : createFailure(code));
+    const guardLock = metadata.image.topics.get(topicId)?.settings.guardLock;
+    const refusal = refuseOtherGuard(request.topicGuard, guardLock);
+    if (refusal !== undefined) return refuse(refusal);
     const entry = {
       partition: partitionKey(topicId, partitionNumber(partition)),
       offset: position.offset,

@@ -1,6 +1,7 @@
 /** Keeps producers out of topics whose records are being copied in at fixed offsets. */
 
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
+import { isMirrorGuard } from '../../../proto/model/mirror.ts';
 import { isRestoring } from '../../../proto/model/restore.ts';
 
 /**
@@ -8,7 +9,20 @@ import { isRestoring } from '../../../proto/model/restore.ts';
  * because even its abort marker would take the offset of a copied record.
  */
 export function refuseIfClosed(name: string, guardLock: string | undefined): Failure | undefined {
-  if (!isRestoring({ guardLock })) return undefined;
-  const message = `topic "${name}" is being restored, and accepts writes once that is complete`;
+  const isMirror = isMirrorGuard(guardLock);
+  if (!isMirror && !isRestoring({ guardLock })) return undefined;
+  const message = isMirror
+    ? `topic "${name}" is a mirror; write to its source, or run "highwater mirror promote"`
+    : `topic "${name}" is being restored, and accepts writes once that is complete`;
+  return createFailure('GUARD_REQUIRED', { message });
+}
+
+/** Returns the failure for a request that expects another `guard.lock`. That fences a mirror after a promotion. */
+export function refuseOtherGuard(
+  expected: string | undefined,
+  guardLock: string | undefined,
+): Failure | undefined {
+  if (expected === undefined || expected === guardLock) return undefined;
+  const message = `the topic has guard.lock=${guardLock ?? ''}, but the request expects another`;
   return createFailure('GUARD_REQUIRED', { message });
 }

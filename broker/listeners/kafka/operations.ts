@@ -1,23 +1,9 @@
-/** Kafka's numbers for ACL operations. */
+/** Reports what a client may do, as Kafka does. */
 
-import type { AclOperation } from '../../../proto/model/acls.ts';
+import { operationCodes } from '../../../proto/kafka/acl-codes.ts';
 import type { Admission } from '../../api/admission.ts';
 import type { RequestContext } from '../../api/request.ts';
 import type { Operation } from '../../security/authorizer.ts';
-
-export const operationCodes: Readonly<Record<AclOperation, number>> = {
-  all: 2,
-  read: 3,
-  write: 4,
-  create: 5,
-  delete: 6,
-  alter: 7,
-  describe: 8,
-  'cluster-action': 9,
-  'describe-configs': 10,
-  'alter-configs': 11,
-  'idempotent-write': 12,
-};
 
 /** Encodes an `authorizedOperations` field, which has one bit per operation. */
 export function operationBits(operations: readonly Operation[]): number {

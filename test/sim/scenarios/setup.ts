@@ -29,11 +29,11 @@ export function createCluster(
       | 'hasRacks'
     >
   >,
+  world = new World(1),
 ): {
   readonly world: World;
   readonly cluster: SimCluster;
 } {
-  const world = new World(1);
   const swarm: ClusterSwarm = {
     ...drawClusterSwarm(new SeededRandom(1)),
     roles,

@@ -1,24 +1,26 @@
 /** DescribeAcls, CreateAcls and DeleteAcls. Kafka has no code for locks, so its clients never see or delete their ACLs. */
 
 import {
+  anyCode,
+  type Codes,
+  fromCreation,
+  nameOf,
+  operationCodes,
+  patternTypeCodes,
+  permissionCodes,
+  resourceTypeCodes,
+} from '../../../../proto/kafka/acl-codes.ts';
+import {
   createAclsApi,
   deleteAclsApi,
   describeAclsApi,
 } from '../../../../proto/kafka/messages/security.ts';
 import type { RequestOf } from '../../../../proto/kafka/schema.ts';
-import { type Acl, type AclFilter, matchesFilter, parseAcl } from '../../../../proto/model/acls.ts';
+import { type Acl, type AclFilter, matchesFilter } from '../../../../proto/model/acls.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { clusterError, kafkaError } from '../errors.ts';
-import { operationCodes } from '../operations.ts';
 import type { KafkaRouter } from '../router.ts';
 
-type Codes = Readonly<Record<string, number>>;
-
-const resourceTypeCodes: Codes = { topic: 2, group: 3, cluster: 4, 'transactional-id': 5 };
-const patternTypeCodes = { literal: 3, prefixed: 4 };
-const permissionCodes = { deny: 2, allow: 3 };
-/** In a filter, matches every value of an enum. */
-const anyCode = 1;
 /** As a filter's pattern type, selects every ACL that applies to the name. */
 const matchCode = 2;
 
@@ -69,26 +71,6 @@ export function registerAclAdmin(router: KafkaRouter, { access, admin }: BrokerA
 
 function isKnownToKafka({ resourceType }: Acl): boolean {
   return resourceType in resourceTypeCodes;
-}
-
-/** An unknown code gets a name that is invalid in an ACL, and that matches nothing in a filter. */
-function nameOf(codes: Codes, code: number): string {
-  return Object.keys(codes).find((name) => codes[name] === code) ?? `code ${code}`;
-}
-
-function fromCreation(
-  creation: RequestOf<typeof createAclsApi>['creations'][number],
-): Acl | string {
-  const { principal, host, resourceName } = creation;
-  return parseAcl({
-    principal,
-    host,
-    resourceName,
-    resourceType: nameOf(resourceTypeCodes, creation.resourceType),
-    patternType: nameOf(patternTypeCodes, creation.resourcePatternType),
-    operation: nameOf(operationCodes, creation.operation),
-    permission: nameOf(permissionCodes, creation.permissionType),
-  });
 }
 
 function toFilter(filter: RequestOf<typeof describeAclsApi>): AclFilter {

@@ -523,6 +523,8 @@ export interface DeleteRecordsRequest {
   /** If set, the topic must have this ID. This protects a topic recreated under the same
    * name. */
   readonly topicId?: TopicId | undefined;
+  /** If set, the topic must have this `guard.lock`. This fences a mirror once its topic is promoted. */
+  readonly topicGuard?: string | undefined;
 }
 
 export const DeleteRecordsRequest = {
@@ -531,6 +533,7 @@ export const DeleteRecordsRequest = {
     if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
     if (message.beforeOffset !== 0) writeVarint64(writer.uint32(24), 'uint64', message.beforeOffset);
     if (message.topicId !== undefined) writer.uint32(34).string(message.topicId);
+    if (message.topicGuard !== undefined) writer.uint32(42).string(message.topicGuard);
     return writer;
   },
   encode(message: DeleteRecordsRequest): readonly Uint8Array[] {
@@ -541,6 +544,7 @@ export const DeleteRecordsRequest = {
     let partition_: PartitionNumber = 0 as PartitionNumber;
     let beforeOffset_: Offset = 0 as Offset;
     let topicId_: TopicId | undefined = undefined;
+    let topicGuard_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -548,11 +552,12 @@ export const DeleteRecordsRequest = {
         case 16: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
         case 24: beforeOffset_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'before_offset'), 'before_offset'); break;
         case 34: topicId_ = countValue(applyBrand(makeTopicId, readName(reader, 'topic_id'), 'topic_id')); break;
+        case 42: topicGuard_ = countValue(readName(reader, 'topic_guard')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topic: topic_, partition: partition_, beforeOffset: beforeOffset_, topicId: topicId_ };
+    return { topic: topic_, partition: partition_, beforeOffset: beforeOffset_, topicId: topicId_, topicGuard: topicGuard_ };
   },
   decode(bytes: Uint8Array): DeleteRecordsRequest {
     return decodeMessage('DeleteRecordsRequest', bytes, (reader) => DeleteRecordsRequest.read(reader, reader.len));

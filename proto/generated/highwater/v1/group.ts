@@ -422,6 +422,9 @@ export interface CommitOffsetsRequest {
   readonly sequence?: number | undefined;
   /** Makes the offsets part of this transaction. They take effect only if it commits. */
   readonly transaction?: TransactionRef | undefined;
+  /** If set, each offset's topic must have this `guard.lock`. This fences a mirror once its topic is
+   * promoted. */
+  readonly topicGuard?: string | undefined;
   /** The name of the principal to charge, by default the caller. A restore names the original owner,
    * which needs permission to alter the configs of the cluster. */
   readonly owner?: string | undefined;
@@ -436,6 +439,7 @@ export const CommitOffsetsRequest = {
     if (message.requestId !== undefined) writer.uint32(42).string(message.requestId);
     if (message.sequence !== undefined) writeVarint64(writer.uint32(48), 'uint64', message.sequence);
     if (message.transaction !== undefined) TransactionRef.write(message.transaction, writer.uint32(58).fork()).ldelim();
+    if (message.topicGuard !== undefined) writer.uint32(66).string(message.topicGuard);
     if (message.owner !== undefined) writer.uint32(122).string(message.owner);
     return writer;
   },
@@ -450,6 +454,7 @@ export const CommitOffsetsRequest = {
     let requestId_: string | undefined = undefined;
     let sequence_: number | undefined = undefined;
     let transaction_: TransactionRef | undefined = undefined;
+    let topicGuard_: string | undefined = undefined;
     let owner_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -461,12 +466,13 @@ export const CommitOffsetsRequest = {
         case 42: requestId_ = countValue(readName(reader, 'request_id')); break;
         case 48: sequence_ = readVarint64(reader, 'uint64', 'sequence'); break;
         case 58: transaction_ = TransactionRef.read(reader, beginNested(reader)); break;
+        case 66: topicGuard_ = countValue(readName(reader, 'topic_guard')); break;
         case 122: owner_ = countValue(readName(reader, 'owner')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { group: group_, memberId: memberId_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_, transaction: transaction_, owner: owner_ };
+    return { group: group_, memberId: memberId_, generation: generation_, offsets: offsets_, requestId: requestId_, sequence: sequence_, transaction: transaction_, topicGuard: topicGuard_, owner: owner_ };
   },
   decode(bytes: Uint8Array): CommitOffsetsRequest {
     return decodeMessage('CommitOffsetsRequest', bytes, (reader) => CommitOffsetsRequest.read(reader, reader.len));

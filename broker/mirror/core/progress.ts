@@ -1,0 +1,145 @@
+/** Decides whether a partition may be copied further, which offsets a group gets, and when to promote. */
+
+/** The offsets of a partition on one side. */
+export interface Bounds {
+  readonly start: number;
+  /** The last stable offset, which an open transaction keeps below the end. */
+  readonly stableEnd: number;
+  /** The high watermark. */
+  readonly end: number;
+}
+
+/** Why a partition is not copied. */
+export interface Stop {
+  readonly reason: string;
+  /** Set if the operator can give up the records at this offset. */
+  readonly skipAt?: number | undefined;
+}
+
+export interface PartitionState {
+  readonly topic: string;
+  readonly partition: number;
+  readonly source: Bounds;
+  readonly mirror: Bounds;
+  readonly stop: Stop | undefined;
+}
+
+export interface GroupOffset {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly metadata: string;
+}
+
+export interface GroupState {
+  readonly group: string;
+  /** False for a group that has only ever been given offsets. */
+  readonly hasHadMembers: boolean;
+  readonly isShareGroup: boolean;
+  /** In the mirrored topics. */
+  readonly offsets: readonly GroupOffset[];
+  /** An open transaction is about to change some of them. */
+  readonly isUnstable: boolean;
+}
+
+/** The state of both clusters at one time. */
+export interface Sample {
+  readonly partitions: readonly PartitionState[];
+  /** Those of the source. */
+  readonly groups: readonly GroupState[];
+  readonly activeGroups: readonly string[];
+  /** Topics and partitions that cannot be compared. */
+  readonly problems: readonly string[];
+}
+
+export function partitionName({
+  topic,
+  partition,
+}: Pick<GroupOffset, 'topic' | 'partition'>): string {
+  return `${topic}/${partition}`;
+}
+
+/** The mirror's end is the only record of its progress, so it must lie within the source's log (S92). */
+export function judgeBounds(source: Bounds, mirror: Bounds): Stop | undefined {
+  if (mirror.end > source.end)
+    return truncated(`it ends at offset ${source.end}, but the mirror has reached ${mirror.end}`);
+  if (mirror.end === 0 || mirror.end >= source.start) return undefined;
+  const reason = `the source has deleted offsets ${mirror.end} to ${source.start - 1}, which were not copied`;
+  return { reason, skipAt: mirror.end };
+}
+
+export function truncated(evidence: string): Stop {
+  return { reason: `the source was truncated: ${evidence}` };
+}
+
+/** Explains a stop with its remedy. */
+export function describeStop(partition: string, { reason, skipAt }: Stop): string {
+  const remedy =
+    skipAt === undefined
+      ? 'Delete the topic here to copy it afresh, or promote it with --force'
+      : `To do without those records, run the mirror with --skip ${partition}@${skipAt}`;
+  return `${partition} is stopped, because ${reason}. ${remedy}`;
+}
+
+/**
+ * Selects the offsets to commit for one group (S94). None lies beyond the copied records, whose offsets new
+ * ones would take. A group whose consumers have come here is never moved back.
+ */
+export function planCommits(
+  source: GroupState,
+  mirror: GroupState | undefined,
+  ends: ReadonlyMap<string, number>,
+  repeatsUnchanged: boolean,
+): GroupOffset[] {
+  const committed = new Map(mirror?.offsets.map((entry) => [partitionName(entry), entry]));
+  return source.offsets.flatMap((entry) => {
+    const [end, current] = [ends.get(partitionName(entry)), committed.get(partitionName(entry))];
+    if (end === undefined) return [];
+    const copy = { ...entry, offset: Math.min(entry.offset, end) };
+    if (current === undefined) return copy;
+    if (mirror?.hasHadMembers === true) return copy.offset > current.offset ? copy : [];
+    return repeatsUnchanged || copy.offset !== current.offset ? copy : [];
+  });
+}
+
+/** Lists what stands in the way of a promotion, given two samples that were taken some time apart (S95). */
+export function findBlockers(before: Sample, now: Sample): string[] {
+  const earlierEnds = new Map(
+    before.partitions.map((each) => [partitionName(each), each.source.end]),
+  );
+  const earlierOffsets = new Map(before.groups.map((each) => [each.group, formatOffsets(each)]));
+  const partitions = now.partitions.flatMap(
+    (state) => findPartitionBlocker(state, earlierEnds.get(partitionName(state))) ?? [],
+  );
+  const groups = now.groups.flatMap((state) => {
+    const subject = `group "${state.group}"`;
+    if (now.activeGroups.includes(state.group))
+      return `${subject} has members on the source; stop them`;
+    if (state.isUnstable) return `${subject} has offsets in an open transaction; wait for its end`;
+    if (formatOffsets(state) === (earlierOffsets.get(state.group) ?? '')) return [];
+    return `${subject} is still committing offsets on the source; stop its consumers`;
+  });
+  return [...now.problems, ...partitions, ...groups];
+}
+
+function findPartitionBlocker(
+  state: PartitionState,
+  earlierEnd: number | undefined,
+): string | undefined {
+  const { source, mirror, stop } = state;
+  const name = partitionName(state);
+  if (stop !== undefined) return describeStop(name, stop);
+  if (source.end !== earlierEnd)
+    return `${name} is still being written on the source; stop its producers`;
+  if (source.stableEnd < source.end)
+    return `${name} has an open transaction at offset ${source.stableEnd}; wait for its end`;
+  if (mirror.end === source.end) return undefined;
+  return `${name} lacks offsets ${mirror.end} to ${source.end - 1}; let "highwater mirror run" copy them`;
+}
+
+function formatOffsets({ offsets }: GroupState): string {
+  return offsets
+    .map((entry) => `${partitionName(entry)}@${entry.offset}`)
+    .sort()
+    .join();
+}

@@ -1,0 +1,98 @@
+import { describe, expect, it } from 'vitest';
+import { promote } from '../../../broker/mirror/promotion.ts';
+import { MirrorScene } from './mirror-scene.ts';
+import {
+  compacted,
+  expectDeletionStops,
+  expectForcedPromotionSkipsNothing,
+  expectLateMirrorFenced,
+  expectMovedGroupKeepsOffsets,
+  expectOtherTopicsUntouched,
+  expectPromotionWaitsForQuiet,
+  expectSameRecordsUnderFaults,
+  expectSourceDecidesRetention,
+  expectTruncationStops,
+} from './mirrors.ts';
+
+const slow = { tags: 'slow' } as const;
+
+describe('a mirror', () => {
+  it.each([1, 2, 3])(
+    'keeps every offset while it and the nodes are killed (seed %i)',
+    slow,
+    expectSameRecordsUnderFaults,
+  );
+  it('stops at a source that was truncated while it was away', () =>
+    expectTruncationStops({}, false));
+  it('stops at a compacted source that is truncated while it runs', slow, () =>
+    expectTruncationStops(compacted, true),
+  );
+  it(
+    'stops only the partition whose uncopied records were deleted, until told to skip them',
+    expectDeletionStops,
+  );
+  it('writes neither to an existing topic nor from a recreated one', expectOtherTopicsUntouched);
+  it('keeps exactly the records that the source keeps', slow, expectSourceDecidesRetention);
+  it('never moves a group back that has come to this cluster', slow, expectMovedGroupKeepsOffsets);
+
+  it('follows new topics, partitions and settings, with the defaults of the source', () =>
+    MirrorScene.play(async (scene) => {
+      const { source, target } = scene;
+      await source.admin.alterTopicDefaults({ 'retention.ms': -1 });
+      scene.startMirror();
+      await source.create('orders');
+      await scene.untilCaughtUp();
+      await source.admin.addPartitions('orders', 2);
+      await source.admin.alterTopic('orders', { 'cleanup.policy': 'compact' });
+      await source.client.producer().send({ topic: 'orders', partition: 1, key: 'k', value: 'v' });
+      await scene.world.sleep(4_000);
+      expect(await target.read('orders')).toEqual(['1@0 k=v']);
+      expect((await target.admin.describeTopic('orders')).config).toMatchObject({
+        'retention.ms': -1,
+        'cleanup.policy': 'compact',
+      });
+    }));
+
+  it('copies again what this cluster has lost', slow, () =>
+    MirrorScene.play(
+      async (scene) => {
+        const { source, target } = scene;
+        await source.create('orders');
+        await source.send('orders', 'a');
+        scene.startMirror();
+        await scene.untilCaughtUp();
+        target.cluster.node(2)?.loseDisk();
+        await scene.world.sleep(2_000);
+        target.cluster.node(2)?.start();
+        await scene.world.sleep(3_000);
+        await target.admin.electLeader({ topic: 'orders', partition: 0 }, { unclean: true });
+        await scene.until(
+          'it is copied again',
+          async () => (await target.read('orders')).length === 1,
+        );
+      },
+      { target: ['controller', 'broker'] },
+    ),
+  );
+});
+
+describe('a promotion', () => {
+  it(
+    'needs equal and unchanging ends, no open transaction and no active group',
+    slow,
+    expectPromotionWaitsForQuiet,
+  );
+  it('copies the last offsets, and fences every mirror', expectLateMirrorFenced);
+  it('by force skips no input whose output was not copied', expectForcedPromotionSkipsNothing);
+
+  it('that was interrupted lets the mirror continue if the source has moved on', () =>
+    MirrorScene.play(async (scene) => {
+      await scene.source.create('orders');
+      await scene.copyAll();
+      await scene.target.admin.alterTopic('orders', { 'guard.lock': '__promoting' });
+      await scene.source.send('orders', 'late');
+      expect((await promote(scene.clusters, 0)).topics).toEqual([]);
+      await scene.copyAll();
+      expect((await promote(scene.clusters, 0)).topics).toEqual(['orders']);
+    }));
+});
