@@ -3,11 +3,9 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { readReplica } from '../../broker/testing/cluster-view.ts';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { leaderRateSetting } from '../../proto/model/broker-settings.ts';
-import { maxInt64 } from '../../proto/model/setting.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { startKafka } from './apache-kafka.ts';
 import { Java, skipWithout } from './toolchains.ts';
@@ -32,68 +30,54 @@ async function scratchFile(name: string, text: string): Promise<string> {
   return path;
 }
 
-it('MirrorMaker 2 copies records, settings and group offsets from Apache Kafka', async (context) => {
+it('MirrorMaker 2 copies records, settings and group offsets back to Apache Kafka', async (context) => {
   const java = await Java.install();
-  await using source = await startKafka(context, java, cluster.directory);
-  const kafka = new kafkajs.Kafka({
-    brokers: [source.address],
+  await using target = await startKafka(context, java, cluster.directory);
+  const admin = new kafkajs.Kafka({
+    brokers: [target.address],
     logLevel: kafkajs.logLevel.NOTHING,
     retry: { retries: 120, maxRetryTime: 1_000 },
-  });
-  const [admin, producer] = [kafka.admin(), kafka.producer()];
+  }).admin();
   const topic = 'orders';
-  const values = Array.from({ length: 1000 }, (_, index) => `order ${index}`);
-  const send = (from: number, to: number) =>
-    producer.send({ topic, messages: values.slice(from, to).map((value) => ({ value })) });
-  await admin.connect();
-  await admin.createTopics({
-    waitForLeaders: false,
-    topics: [
-      {
-        topic,
-        configEntries: [
-          { name: 'retention.ms', value: maxInt64 },
-          { name: 'compression.type', value: 'lz4' },
-        ],
-      },
-    ],
-  });
-  await expect.poll(() => admin.fetchTopicOffsets(topic), patiently).toHaveLength(1);
-  await producer.connect();
-  await send(0, 500);
+  const send = (count: number) =>
+    client.producer().sendBatch(Array.from({ length: count }, () => ({ topic, value: 'order' })));
+  const commit = (offset: bigint) => client.groups.reset('billing', { topic, to: { offset } });
+  const config = { 'retention.ms': -1, 'mirrored.from': 'cluster/topic' };
+  await client.admin.createTopic({ name: topic, partitions: 1, config });
+  await send(500);
   // The copy starts at offset 0, so offsets differ by 100 between the clusters.
-  await admin.deleteTopicRecords({ topic, partitions: [{ partition: 0, offset: '100' }] });
-  const commit = (offset: string) =>
-    admin.setOffsets({ groupId: 'billing', topic, partitions: [{ partition: 0, offset }] });
-  await commit('300');
+  await client.admin.deleteRecords({ topic, partition: 0, before: 100n });
+  await commit(300n);
+  await admin.connect();
 
   const example = await readFile(packagePath('docs/examples/kafka/mm2.properties'), 'utf8');
   const properties = example
-    .replace('kafka-1:9092', source.address)
+    .replace('kafka-1:9092', target.address)
     .replace('highwater-1:9092', cluster.brokers.join(','));
   await using _mirror = java.start(
     context,
     'org.apache.kafka.connect.mirror.MirrorMaker',
     await scratchFile('mm2.properties', properties),
     '--clusters',
-    'highwater',
+    'kafka',
   );
-  const copied = async () =>
-    (await readReplica(client, { topic, partition: 0 })).map(({ value }) => String(value));
+  const copied = async () => Number((await admin.fetchTopicOffsets(topic))[0]?.high);
   const committed = async () =>
-    (await client.groups.describe('billing')).partitions[0]?.committedOffset;
-  await expect.poll(copied, patiently).toEqual(values.slice(100, 500));
+    Number((await admin.fetchOffsets({ groupId: 'billing' }))[0]?.partitions[0]?.offset);
+  await expect.poll(copied, patiently).toBe(400);
   // A lagging group may repeat records, but must not skip any.
-  await expect.poll(committed, patiently).toBeLessThanOrEqual(200n);
+  await expect.poll(committed, patiently).toBeLessThanOrEqual(200);
 
-  await send(500, 1000);
-  await commit('1000');
-  await Promise.all([producer.disconnect(), admin.disconnect()]);
-  await expect.poll(committed, patiently).toBe(900n);
-  expect(await copied()).toEqual(values.slice(100));
-  expect((await client.admin.describeTopic(topic)).settings).toContainEqual(
-    expect.objectContaining({ name: 'retention.ms', value: maxInt64 }),
-  );
+  await send(500);
+  await commit(1_000n);
+  await expect.poll(committed, patiently).toBe(900);
+  expect(await copied()).toBe(900);
+  const resources = [
+    { type: kafkajs.ConfigResourceTypes.TOPIC, name: topic, configNames: ['retention.ms'] },
+  ];
+  const described = await admin.describeConfigs({ resources, includeSynonyms: false });
+  expect(described.resources[0]?.configEntries[0]?.configValue).toBe('-1');
+  await admin.disconnect();
 });
 
 it('kafka-reassign-partitions sets a throttle, moves a replica and clears the throttle', async () => {

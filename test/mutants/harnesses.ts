@@ -35,6 +35,7 @@ import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
+import type * as Mirrors from '../sim/scenarios/mirrors.ts';
 import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
 import type * as Workers from '../sim/scenarios/queue-workers.ts';
@@ -385,6 +386,17 @@ export const harnesses: readonly Harness[] = [
       assertNoViolation(await module.simulateDisaster(seed)),
     ),
   },
+  scenarioHarness<typeof Mirrors>('mirror', 'test/sim/scenarios/mirrors.ts', [
+    (module) => module.expectAbortsLeftOut(),
+    (module) => module.expectDeletionStops(),
+    (module) => module.expectOtherTopicsUntouched(),
+    (module) => module.expectLateMirrorFenced(),
+    (module) => module.expectForcedPromotionSkipsNothing(),
+    (module) => module.expectMovedGroupKeepsOffsets(),
+    (module) => module.expectSourceDecidesRetention(),
+    (module) => module.expectPromotionWaitsForQuiet(),
+    (module) => module.expectTruncationStops({}, false),
+  ]),
   scenarioHarness<typeof StateQuotas>('state', 'test/sim/scenarios/state-quotas.ts', [
     (module) => module.expectQuotaHolds('groups'),
     (module) => module.expectQuotaHolds('transactions'),

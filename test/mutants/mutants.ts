@@ -15,6 +15,7 @@ import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
 import { leaseMutants } from './patches/lease.ts';
 import { lockMutants } from './patches/lock.ts';
+import { mirrorMutants } from './patches/mirror.ts';
 import { placementMutants } from './patches/placement.ts';
 import { producerMutants } from './patches/producer.ts';
 import { queueMutants } from './patches/queue.ts';
@@ -57,6 +58,7 @@ export const mutants: readonly Mutant[] = [
   ...storageMutants,
   ...tieringMutants,
   ...backupMutants,
+  ...mirrorMutants,
   ...transactionMutants,
   ...transformMutants,
 ];

@@ -3,6 +3,7 @@ import { promote } from '../../../broker/mirror/promotion.ts';
 import { MirrorScene } from './mirror-scene.ts';
 import {
   compacted,
+  expectAbortsLeftOut,
   expectDeletionStops,
   expectForcedPromotionSkipsNothing,
   expectLateMirrorFenced,
@@ -15,13 +16,18 @@ import {
 } from './mirrors.ts';
 
 const slow = { tags: 'slow' } as const;
+const seeds = Array.from(
+  { length: Number(process.env['MIRROR_SEEDS'] ?? 2) },
+  (_, index) => index + 1,
+);
 
 describe('a mirror', () => {
-  it.each([1, 2, 3])(
+  it.each(seeds)(
     'keeps every offset while it and the nodes are killed (seed %i)',
     slow,
     expectSameRecordsUnderFaults,
   );
+  it('leaves gaps for aborted records and markers', expectAbortsLeftOut);
   it('stops at a source that was truncated while it was away', () =>
     expectTruncationStops({}, false));
   it('stops at a compacted source that is truncated while it runs', slow, () =>

@@ -92,6 +92,23 @@ async function latestValues({ client }: Side): Promise<Map<string, string>> {
   return latest;
 }
 
+export function expectAbortsLeftOut(): Promise<void> {
+  return MirrorScene.play(async (scene) => {
+    await scene.source.create('orders');
+    const producer = scene.source.client.producer({ transactionalId: 't' });
+    for (const value of ['first', 'aborted', 'last'])
+      await producer
+        .transaction(async (transaction) => {
+          await transaction.send({ topic: 'orders', value });
+          if (value === 'aborted') throw new Error('abort');
+        })
+        .catch(() => undefined);
+    await scene.world.sleep(200);
+    await scene.copyAll();
+    deepStrictEqual(await scene.target.read('orders'), ['0@0 null=first', '0@4 null=last']);
+  });
+}
+
 /** The source loses copied records in an unclean election, and has grown past them when the mirror looks. */
 export function expectTruncationStops(config: TopicConfig, isWatched: boolean): Promise<void> {
   const script = async (scene: MirrorScene): Promise<void> => {
