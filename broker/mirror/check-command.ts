@@ -2,20 +2,30 @@
 
 import { type Command, type CommandContext, exitCodes } from '../../client/cli/command.ts';
 import { plural } from '../../client/cli/output.ts';
+import { validateName } from '../../proto/model/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { Clusters, NewTopic, TopicChoices } from './clusters.ts';
+import {
+  type Clusters,
+  describeRefusedGroup,
+  type NewTopic,
+  type TopicChoices,
+} from './clusters.ts';
 import {
   groupsOption,
   mirrorOptions,
   newTopicOptions,
+  noGroupsWarning,
   parseTopicChoices,
   printAll,
   requireOptions,
   withClusters,
 } from './command-support.ts';
+import { type Obstacle, selectCommitted } from './core/committed-batches.ts';
+import { describeStop, partitionName } from './core/progress.ts';
 import { type SourceSetting, selectAcls, type TopicPair } from './core/topics.ts';
 import { readAcls, readGroups, readSettings } from './kafka-admin.ts';
+import { inspect } from './promotion.ts';
 
 export const mirrorCheckCommand: Command = {
   options: mirrorOptions('By default, all.', groupsOption, ...newTopicOptions),
@@ -53,23 +63,30 @@ async function check(
   if (pairs.length === 0)
     throw new HighwaterError(
       'UNKNOWN_TOPIC',
-      'no topic of the source matches, or this user may describe none',
+      'no topic of the source matches --topics, which takes regular expressions such as shop.*, or this user may describe none',
     );
   const findings: Findings = { copied: [], left: [], problems: [] };
   const plans = await checkTopics(clusters, pairs, choices, findings);
+  const { partitions } = await inspect(clusters, pairs);
+  for (const state of partitions)
+    if (state.stop !== undefined)
+      findings.problems.push(describeStop(partitionName(state), state.stop));
   await checkGroupsAndAcls(clusters, pairs, findings);
   output.rows(
     ['topic', 'state', 'partitions', 'replicas', 'settings'],
     pairs.map((pair) => ({
       topic: pair.name,
-      state: pair.state === 'new' && !plans.has(pair.name) ? 'stopped' : pair.state,
+      state:
+        pair.state === 'new' && !plans.has(pair.name)
+          ? 'stopped'
+          : pair.state.replace('copying', 'mirror'),
       partitions: pair.state === 'stopped' ? undefined : pair.source.partitions,
       replicas: 'local' in pair ? pair.local.replicas : plans.get(pair.name)?.replicas,
       settings: Array.from(plans.get(pair.name)?.changes ?? [], (setting) => setting.join('=')),
     })),
   );
   output.print('');
-  printAll(context, 'Copied', findings.copied);
+  printAll(context, 'To copy', findings.copied);
   printAll(context, 'Not copied', [...neverCopied, ...findings.left], Infinity);
   printAll(context, 'Problem', findings.problems, Infinity);
   output.print(`Found ${plural(findings.problems.length, 'problem')}. Nothing was changed.`);
@@ -97,7 +114,9 @@ async function checkTopics(
       if (own instanceof HighwaterError) throw own;
       const plan = planTopic(pair.source, own);
       await clusters.validateTopic(plan);
-      await checkReadable(clusters, pair.name);
+      const obstacle = await findObstacle(clusters, pair.name, 0);
+      if (obstacle !== undefined)
+        problems.push(`${pair.name}/0 would stop at a batch that ${obstacle.reason}`);
       plans.set(pair.name, plan);
       if (plan.omitted.length > 0) left.push(`${plan.omitted.join(', ')} of topic "${pair.name}"`);
       if (allowsOversizedBatches(own))
@@ -114,13 +133,21 @@ async function checkTopics(
   return plans;
 }
 
-/** Reads at the end of one partition, because describing a topic needs other rights than reading it. */
-function checkReadable(clusters: Clusters, topic: string): Promise<unknown> {
+/** Reads the first batches of a partition, which needs more rights than describing it, and finds old formats. */
+function findObstacle(
+  clusters: Clusters,
+  topic: string,
+  partition: number,
+): Promise<Obstacle | undefined> {
   const { sourceLogs, signal } = clusters;
   return clusters.persist(async () => {
-    const place = await sourceLogs.locate({ topic, partition: 0 }, signal);
-    const { stableEnd: offset } = await sourceLogs.bounds(place, signal);
-    return sourceLogs.read({ ...place, offset, maxBytes: 1 }, signal);
+    const place = await sourceLogs.locate({ topic, partition }, signal);
+    const { start: offset } = await sourceLogs.bounds(place, signal);
+    return selectCommitted(
+      await sourceLogs.read({ ...place, offset, maxBytes: 64 * 1024 }, signal),
+      offset,
+      true,
+    ).obstacle;
   });
 }
 
@@ -139,6 +166,11 @@ async function checkGroupsAndAcls(
   try {
     const groups = await clusters.persist(() => readGroups(source, clusters.groupQuery(pairs)));
     const names = groups.filter(({ offsets }) => offsets.length > 0).map(({ group }) => group);
+    if (names.length === 0) left.push(`group offsets, because ${noGroupsWarning}`);
+    for (const name of names) {
+      const error = validateName('group name', name);
+      if (error !== undefined) problems.push(describeRefusedGroup(name, error));
+    }
     copied.push('the committed records of these topics, at their offsets');
     copied.push(
       `the offsets of ${plural(names.length, 'group')}${names.length === 0 ? '' : `: ${names.join(', ')}`}`,
@@ -154,7 +186,7 @@ async function checkGroupsAndAcls(
       acls,
       pairs.map(({ name }) => name),
     ).length;
-    if (count > 0) copied.push(`${plural(count, 'ACL')}, if you add --acls`);
+    if (count > 0) copied.push(`${plural(count, 'ACL')}, if you add --acls to "mirror run"`);
     if (acls.length > count)
       left.push(`${plural(acls.length - count, 'ACL')} on the cluster, or for other topics`);
     left.push(...unsupported);

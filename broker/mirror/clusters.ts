@@ -24,6 +24,7 @@ import {
   type SourceSetting,
   type SourceTopic,
   type TopicPair,
+  wholeMark,
 } from './core/topics.ts';
 import { type GroupQuery, readGroups, readTopics } from './kafka-admin.ts';
 import { KafkaLogs } from './kafka-logs.ts';
@@ -80,7 +81,7 @@ export class Clusters {
 
   /** Resolves to the source's cluster ID. Fails at once if it is unreachable, or is this cluster. */
   async identify(): Promise<string> {
-    const { clusterId } = await this.source.metadata();
+    const { clusterId } = await this.source.metadata().catch(blameSource);
     if (clusterId === (await this.local.metadata()).clusterId)
       throw new HighwaterError(
         'INVALID_REQUEST',
@@ -161,16 +162,22 @@ export class Clusters {
 
   async createTopic(plan: NewTopic): Promise<void> {
     await this.validateTopic(plan);
+    const { name: topic, partitions, origin } = plan.source;
+    const bounds = await Promise.all(
+      Array.from({ length: partitions }, (_, partition) =>
+        this.sourceLogs.boundsOf({ topic, partition }, this.signal),
+      ),
+    );
     const marks = [
       ['guard.lock', mirrorGuards.copying],
-      ['mirrored.from', plan.source.origin],
+      ['mirrored.from', bounds.every(({ start }) => start === 0) ? origin + wholeMark : origin],
     ] as const;
     await this.#createTopic(plan, new Map([...plan.changes, ...marks]), false);
   }
 
   /**
    * Commits the source's offsets here, for as long as the topics have this guard. Resolves to the state of the
-   * local groups before, and to the names of those that refused, because they have members.
+   * local groups before, to those that refused because they have members, and to other failures.
    */
   async copyOffsets(
     groups: readonly GroupState[],
@@ -189,7 +196,7 @@ export class Clusters {
         state,
       ]),
     );
-    const refusing: string[] = [];
+    const [refusing, failures]: [string[], string[]] = [[], []];
     await forEachConcurrent(groups, concurrentCalls, async (state) => {
       // A promotion commits all, so that each coordinator has seen its guard, and refuses a late mirror.
       const planned = planCommits(
@@ -210,10 +217,16 @@ export class Clusters {
               metadata: entry.metadata,
             };
       });
-      if (!(await this.writer.commitOffsets(state.group, copies, guard)))
-        refusing.push(state.group);
+      try {
+        if (!(await this.writer.commitOffsets(state.group, copies, guard)))
+          refusing.push(state.group);
+      } catch (caught) {
+        const { code, message, retriable } = HighwaterError.from(caught);
+        if (retriable || code === 'GUARD_REQUIRED' || code === 'CANCELLED') throw caught;
+        failures.push(describeRefusedGroup(state.group, message));
+      }
     });
-    return { locals, refusing };
+    return { locals, refusing, failures };
   }
 
   /** Repeats a step across leader changes. Retention can move the start of a log during any read. */
@@ -253,4 +266,22 @@ export class Clusters {
       { signal: this.signal },
     );
   }
+}
+
+export function describeRefusedGroup(group: string, reason: string): string {
+  return `group ${JSON.stringify(group)} cannot be copied: ${reason}; leave it out with --groups`;
+}
+
+/** Says which of the two clusters has failed, and names the option that is most often missing. */
+function blameSource(caught: unknown): never {
+  const { code, message, details } = HighwaterError.from(caught);
+  const isClosed = code === 'CONNECTION_LOST' && message.endsWith('closed');
+  const hint = isKafkaError(caught, 'UNSUPPORTED_SASL_MECHANISM')
+    ? '; choose one with --from-mechanism'
+    : isClosed
+      ? '; it may need --from-tls or --from-user'
+      : '';
+  throw new HighwaterError(code, `cannot use the source (--from): ${message}${hint}`, {
+    details: { ...details, cluster: 'source' },
+  });
 }

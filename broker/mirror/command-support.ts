@@ -1,7 +1,12 @@
 /** The options and connections that the mirror commands share. */
 
 import { integerOption } from '../../client/cli/arguments.ts';
-import { type CommandContext, type CommandOption, UsageError } from '../../client/cli/command.ts';
+import {
+  type CommandContext,
+  type CommandOption,
+  exitCodes,
+  UsageError,
+} from '../../client/cli/command.ts';
 import { clusterOptions, connectOptions, withClient } from '../../client/cli/connection.ts';
 import {
   kafkaConnectOptions,
@@ -12,6 +17,7 @@ import { plural } from '../../client/cli/output.ts';
 import { parseSettings } from '../../client/cli/settings.ts';
 import type { Client } from '../../client/client.ts';
 import { KafkaClient } from '../../client/kafka/kafka-client.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { formatSettingError, listItems } from '../../proto/model/setting.ts';
 import { topicSettings, validateTopicSetting } from '../../proto/model/topic-settings.ts';
 import { loadCompression } from '../../proto/records/compression/codecs.ts';
@@ -62,6 +68,9 @@ export const newTopicOptions: readonly CommandOption[] = [
 ];
 
 const maxListed = 20;
+/** A source hides the groups that a user may not describe, without an error. */
+export const noGroupsWarning =
+  'no group has offsets in these topics. If some should, the user in --from-user lacks the right to describe them';
 
 export function parseTopicChoices(context: CommandContext): TopicChoices {
   const overrides = new Map(parseSettings(context, topicSettings));
@@ -87,13 +96,12 @@ export async function withClusters(
   context: CommandContext,
   use: (open: (signal?: AbortSignal) => Clusters) => Promise<number>,
 ): Promise<number> {
-  const [included, excluded] = [
-    parsePatterns(context, 'topics'),
-    parsePatterns(context, 'exclude'),
-  ];
-  const groups = parsePatterns(context, 'groups');
+  const groups = parsePatterns(context.option('groups'), 'groups');
   const selection = {
-    selectsTopic: (name: string) => (included?.test(name) ?? true) && excluded?.test(name) !== true,
+    selectsTopic: topicSelector({
+      topics: context.option('topics'),
+      exclude: context.option('exclude'),
+    }),
     selectsGroup: (name: string) => groups?.test(name) ?? true,
   };
   using source = new KafkaClient((await kafkaConnectOptions(context, 'from')) ?? { brokers: [] });
@@ -110,7 +118,11 @@ export async function withClusters(
     run,
   ).catch((caught: unknown) => {
     throwIfAborted(context.signal);
-    throw caught;
+    const { code, message, details } = HighwaterError.from(caught);
+    // The usual advice for a lost connection is about this cluster.
+    if (code !== 'CONNECTION_LOST' || details['cluster'] !== 'source') throw caught;
+    context.output.note(`highwater mirror: ${message} [${code}]`);
+    return exitCodes.unreachable;
   });
 }
 
@@ -128,15 +140,27 @@ export function printAll(
 ): void {
   const shown = output.isJson ? sentences : sentences.slice(0, limit);
   const field = label.toLowerCase().replace(/ (.)/, (_, initial: string) => initial.toUpperCase());
-  for (const sentence of shown) output.result(`${label}: ${sentence}.`, { [field]: sentence });
+  for (const sentence of shown)
+    output.result(`${label}: ${sentence.replace(/\.$/, '')}.`, { [field]: sentence });
   if (shown.length < sentences.length)
     output.print(
       `${plural(sentences.length - shown.length, 'more line')} can be seen with --json.`,
     );
 }
 
-function parsePatterns(context: CommandContext, name: string): RegExp | undefined {
-  const text = context.option(name);
+/** What a running mirror shows as the value of its lock. Patterns that do not fit are left out. */
+export interface MirrorClaim {
+  readonly process?: string;
+  readonly topics?: string | undefined;
+  readonly exclude?: string | undefined;
+}
+
+export function topicSelector({ topics, exclude }: MirrorClaim): (name: string) => boolean {
+  const [included, excluded] = [parsePatterns(topics, 'topics'), parsePatterns(exclude, 'exclude')];
+  return (name) => (included?.test(name) ?? true) && excluded?.test(name) !== true;
+}
+
+function parsePatterns(text: string | undefined, name: string): RegExp | undefined {
   if (text === undefined) return undefined;
   // A comma within braces belongs to a quantifier.
   const patterns = text.includes('{') ? [text] : listItems(text);

@@ -141,7 +141,10 @@ export async function readAcls(
   };
   const response = await client.sendToController(describeAclsApi, filter);
   if (response.errorCode === kafkaErrors.SECURITY_DISABLED) return { acls: [], unsupported: [] };
-  checkKafkaResult('reading the ACLs', response);
+  // Kafka's own message is a dump of the request.
+  const isDenied = response.errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED;
+  const errorMessage = isDenied ? 'the user needs describe on the cluster' : response.errorMessage;
+  checkKafkaResult('reading the ACLs', { ...response, errorMessage });
   const [acls, unsupported]: [Acl[], string[]] = [[], []];
   for (const resource of response.resources)
     for (const entry of resource.acls) {

@@ -80,6 +80,11 @@ export class KafkaLogs {
     return this.#bounds.ask(place.leader, place, signal);
   }
 
+  /** The bounds under whichever leader the partition has. */
+  async boundsOf(partition: Partition, signal: AbortSignal): Promise<Bounds> {
+    return this.bounds(await this.locate(partition, signal), signal);
+  }
+
   /** Reads committed records. */
   read(read: Read, signal: AbortSignal): Promise<FetchResult> {
     return this.#reads.ask(read.leader, read, signal);

@@ -17,6 +17,7 @@ import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { Clusters, TopicChoices } from './clusters.ts';
 import { type GroupState, partitionName } from './core/progress.ts';
 import {
+  isMirror,
   type MirroredTopic,
   planSettings,
   type SourceTopic,
@@ -63,12 +64,13 @@ export class Mirror {
   #pairs: readonly TopicPair[] = [];
   #heldBytes = 0;
   #pending: PendingOffsets | undefined;
-  #offsetsAtMs: number | undefined;
+  #offsetsAtMs: number;
 
   constructor(clusters: Clusters, options: MirrorOptions) {
     const { clock, source, signal } = clusters;
     this.#clusters = clusters;
     this.#options = options;
+    this.#offsetsAtMs = clock.now();
     this.#rate = new TokenBucket(clock, options.bytesPerSecond);
     const admit = async (): Promise<number> => {
       await this.#rate.take(0);
@@ -108,11 +110,18 @@ export class Mirror {
     ];
   }
 
-  /** The age of the group offsets that were last copied. */
-  get offsetsAgeMs(): number | undefined {
-    return this.#offsetsAtMs === undefined
-      ? undefined
-      : this.#clusters.clock.now() - this.#offsetsAtMs;
+  /** The age of the group offsets that were last copied, or else of this mirror. */
+  get offsetsAgeMs(): number {
+    return this.#clusters.clock.now() - this.#offsetsAtMs;
+  }
+
+  /** A partition that must be copied further before group offsets can be. */
+  get offsetsAwait(): string | undefined {
+    const live = new Set(this.#copies.values());
+    for (const [copy, end] of this.#pending?.ends ?? [])
+      if (live.has(copy) && (copy.isStopped || (copy.end ?? -1) < end))
+        return partitionName(copy.target);
+    return undefined;
   }
 
   /** Resolves once every selected topic has been promoted. Rejects when the signal aborts. */
@@ -121,8 +130,7 @@ export class Mirror {
     try {
       for (let round = 0; ; round++) {
         await this.#runRound(round % thoroughEvery === 0);
-        if (this.#pairs.length > 0 && this.#pairs.every(({ state }) => state === 'promoted'))
-          return;
+        if (this.#isPromoted) return;
         await sleep(clock, this.#options.intervalMs, signal);
       }
     } finally {
@@ -132,6 +140,8 @@ export class Mirror {
   }
 
   async #runRound(isThorough: boolean): Promise<void> {
+    await this.#step('read the local topics', () => this.#noticePromotions());
+    if (this.#isPromoted) return;
     await this.#step('copy the topics', () => this.#copyTopics());
     await this.#step('copy the group offsets', () => this.#copyOffsets());
     if (!isThorough) return;
@@ -154,6 +164,19 @@ export class Mirror {
 
   get #copying(): MirroredTopic[] {
     return this.#pairs.flatMap((pair) => (pair.state === 'copying' ? pair : []));
+  }
+
+  get #isPromoted(): boolean {
+    return this.#pairs.length > 0 && this.#pairs.every(({ state }) => state === 'promoted');
+  }
+
+  /** Needs no source, which after a forced promotion may be gone. */
+  async #noticePromotions(): Promise<void> {
+    const locals = await this.#clusters.localTopics();
+    const open = new Set(locals.filter((topic) => !isMirror(topic)).map(({ topicId }) => topicId));
+    this.#pairs = this.#pairs.map((pair) =>
+      'local' in pair && open.has(pair.local.topicId) ? { ...pair, state: 'promoted' } : pair,
+    );
   }
 
   async #copyTopics(): Promise<void> {
@@ -244,19 +267,21 @@ export class Mirror {
     const { clock, signal } = this.#clusters;
     const pending = this.#pending ?? (await this.#readOffsets());
     this.#pending = pending;
-    const isReached = (): boolean => {
-      const live = new Set(this.#copies.values());
-      return [...pending.ends].every(
-        ([copy, end]) => (copy.end ?? -1) >= end || copy.isStopped || !live.has(copy),
-      );
-    };
+    const isReached = (): boolean => this.offsetsAwait === undefined;
     const deadlineMs = clock.now() + Math.min(1_000, this.#options.intervalMs);
     if (!(await waitUntil(isReached, { clock, signal, deadlineMs, pollMs: 50 }))) return;
     this.#pending = undefined;
     const copies = this.partitions.filter((copy) => pending.ends.has(copy));
     const ends = new Map(copies.map(({ target, end = 0 }) => [partitionName(target), end]));
-    await this.#clusters.copyOffsets(pending.groups, this.#copying, ends, mirrorGuards.copying);
+    const { failures } = await this.#clusters.copyOffsets(
+      pending.groups,
+      this.#copying,
+      ends,
+      mirrorGuards.copying,
+    );
     this.#offsetsAtMs = pending.readAtMs;
+    if (failures.length > 0)
+      throw new HighwaterError('INVALID_REQUEST', failures.slice(0, 3).join('; '));
   }
 
   async #readOffsets(): Promise<PendingOffsets> {
@@ -266,7 +291,7 @@ export class Mirror {
     // The outputs of those groups may be in a topic or partition that is newer than the last survey.
     await this.#copyTopics();
     const ends = this.partitions.map(async (copy) => {
-      const { end } = await sourceLogs.bounds(await sourceLogs.locate(copy.target, signal), signal);
+      const { end } = await sourceLogs.boundsOf(copy.target, signal);
       return [copy, end] as const;
     });
     return { groups, readAtMs, ends: new Map(await Promise.all(ends)) };
@@ -291,8 +316,20 @@ export class Mirror {
         this.#acls.set(aclKey(acl), { acl, isAdded: !present.has(aclKey(acl)) });
     }
     const current = new Set(acls.map(aclKey));
+    // Once a topic is promoted, its applications are here, and lose their rights on the source on purpose.
+    const promoted = (await this.#clusters.localTopics()).filter(
+      ({ config }) =>
+        config.has('mirrored.from') && config.get('guard.lock') !== mirrorGuards.copying,
+    );
+    const inUse = new Set(
+      selectAcls(
+        Array.from(this.#acls.values(), ({ acl }) => acl),
+        promoted.map(({ name }) => name),
+      ),
+    );
     for (const [key, { acl, isAdded }] of this.#acls) {
-      if (current.has(key)) continue;
+      // It stays known, so that the other ACLs of its principal stay in use too.
+      if (current.has(key) || inUse.has(acl)) continue;
       if (isAdded) await client.admin.acls.alter({ remove: [acl] }, { signal });
       this.#acls.delete(key);
     }

@@ -20,6 +20,14 @@ import type { MirroredTopic } from './core/topics.ts';
 import type { KafkaLogs, Place } from './kafka-logs.ts';
 import { type PartitionPair, partitionReadBytes, stopAtBatch } from './partition-pair.ts';
 
+/** The operator's consent to pass the stops at these offsets, `to` included. */
+export interface Skip {
+  /** Such as `orders/0`. */
+  readonly partition: string;
+  readonly from: number;
+  readonly to: number;
+}
+
 /** What all copies of a mirror share. */
 export interface CopyContext {
   readonly clusters: Clusters;
@@ -27,8 +35,7 @@ export interface CopyContext {
   readonly logs: KafkaLogs;
   readonly checks: Semaphore;
   readonly appends: Semaphore;
-  /** The stops that the operator has chosen to pass, as `topic/partition@offset`. */
-  readonly skips: ReadonlySet<string>;
+  readonly skips: readonly Skip[];
   readonly warn: (warning: string) => void;
   /** Counts bytes against the memory limit until the returned function is called. */
   hold(bytes: number): () => void;
@@ -106,7 +113,7 @@ export class PartitionCopy {
     const { localLogs } = this.#context.clusters;
     const [{ signal }, copied] = [this.#closed, this.#end ?? 0];
     this.#followDeletions();
-    const { end } = await localLogs.bounds(await localLogs.locate(this.target, signal), signal);
+    const { end } = await localLogs.boundsOf(this.target, signal);
     if (end < copied)
       this.#attempt.abort(
         new HighwaterError('POSITION_LOST', 'this cluster has lost copied records'),
@@ -244,9 +251,14 @@ export class PartitionCopy {
       );
   }
 
-  #passes({ reason, skipAt }: Stop): boolean {
+  #passes({ reason, skipAt = -1 }: Stop): boolean {
     const name = partitionName(this.target);
-    if (!this.#context.skips.has(`${name}@${skipAt}`)) return false;
+    if (
+      !this.#context.skips.some(
+        ({ partition, from, to }) => partition === name && from <= skipAt && skipAt <= to,
+      )
+    )
+      return false;
     this.#context.warn(`skipping records of ${name}, because ${reason}`);
     return true;
   }

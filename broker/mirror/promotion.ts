@@ -4,7 +4,9 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { partitionNumber } from '../../proto/model/ids.ts';
 import { mirrorGuards } from '../../proto/model/mirror.ts';
+import { offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { Clusters } from './clusters.ts';
@@ -21,6 +23,8 @@ import { findActiveGroups, readGroups } from './kafka-admin.ts';
 export interface Promotion {
   /** The names of the promoted topics. Empty if something is in the way. */
   readonly topics: readonly string[];
+  /** The groups whose offsets were copied. Undefined if that was not tried. */
+  readonly groups?: readonly string[];
   readonly blockers: readonly string[];
   /** What may be missing, or may surprise. */
   readonly warnings: readonly string[];
@@ -99,12 +103,19 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
       blockers,
       topics.filter(({ state }) => state === 'promoting'),
     );
-  await setGuard(clusters, topics, mirrorGuards.promoting);
-  const { refusals, warnings } = await copyLastOffsets(clusters, settled);
-  const late = [...refusals, ...findBlockers(settled, await sample(clusters))];
+  const finish = async () => {
+    await setGuard(clusters, topics, mirrorGuards.promoting);
+    const { refusals, warnings } = await copyLastChanges(clusters, settled);
+    return { warnings, late: [...refusals, ...findBlockers(settled, await sample(clusters))] };
+  };
+  const { warnings, late } = await finish().catch((caught: unknown) => ({
+    warnings: [],
+    late: [HighwaterError.from(caught).message],
+  }));
   if (late.length > 0) return giveUp(late, topics);
   await setGuard(clusters, topics, undefined);
-  return { topics: topics.map(({ name }) => name), blockers: [], warnings };
+  const groups = settled.groups.flatMap(({ group, offsets }) => (offsets.length > 0 ? group : []));
+  return { topics: topics.map(({ name }) => name), groups, blockers: [], warnings };
 }
 
 /** Promotes whatever has been copied. Without `hasSource`, the source is not asked. */
@@ -123,7 +134,9 @@ export async function forcePromotion(clusters: Clusters, hasSource: boolean): Pr
     );
   // Newer offsets could count inputs as done whose outputs were not copied.
   const copied =
-    last !== undefined && isComplete ? await copyLastOffsets(clusters, last) : undefined;
+    last !== undefined && isComplete
+      ? await copyLastChanges(clusters, last).catch(() => undefined)
+      : undefined;
   if (copied !== undefined) warnings.push(...copied.refusals, ...copied.warnings);
   else if (topics.length > 0)
     warnings.push(
@@ -133,10 +146,13 @@ export async function forcePromotion(clusters: Clusters, hasSource: boolean): Pr
   return { topics: topics.map(({ name }) => name), blockers: [], warnings };
 }
 
+/** Reads the offsets before the ends, so that the ends include the outputs of all committed work. */
 async function sample(clusters: Clusters): Promise<Sample & Inspection> {
-  const inspection = await inspect(clusters, await clusters.persist(() => clusters.survey()));
-  const query = clusters.groupQuery(inspection.topics);
-  return clusters.persist(async () => {
+  const pairs = await clusters.persist(() => clusters.survey());
+  const query = clusters.groupQuery(
+    pairs.filter(({ state }) => state === 'copying' || state === 'promoting'),
+  );
+  const readSourceGroups = async () => {
     const groups = await readGroups(clusters.source, query);
     const withOffsets = new Set(
       groups.filter(({ offsets }) => offsets.length > 0).map(({ group }) => group),
@@ -144,17 +160,29 @@ async function sample(clusters: Clusters): Promise<Sample & Inspection> {
     const activeGroups = await findActiveGroups(clusters.source, query, withOffsets);
     if (activeGroups.some((name) => !groups.some(({ group }) => group === name)))
       throw new HighwaterError('STALE_METADATA', 'the groups of the source keep changing');
-    return { ...inspection, groups, activeGroups };
-  });
+    return { groups, activeGroups };
+  };
+  return { ...(await clusters.persist(readSourceGroups)), ...(await inspect(clusters, pairs)) };
 }
 
-async function copyLastOffsets(
+/** Applies the deletions and group offsets that the mirror has not. */
+async function copyLastChanges(
   clusters: Clusters,
   { groups, topics, partitions }: Sample & Inspection,
 ) {
+  const topicIds = new Map(topics.map(({ name, local }) => [name, local.topicId]));
+  await forEachConcurrent(partitions, 16, async ({ topic, partition, source, mirror }) => {
+    const topicId = topicIds.get(topic);
+    if (topicId === undefined || mirror.start >= source.start) return;
+    const target = { topic, topicId, partition: partitionNumber(partition) };
+    await clusters.persist(
+      () => clusters.writer.deleteRecords(target, offset(source.start), mirrorGuards.promoting),
+      'GUARD_REQUIRED',
+    );
+  });
   const ends = new Map(partitions.map((state) => [partitionName(state), state.mirror.end]));
   // A coordinator refuses the commit until it has seen the new guard.
-  const { locals, refusing } = await clusters.persist(
+  const { locals, refusing, failures } = await clusters.persist(
     () => clusters.copyOffsets(groups, topics, ends, mirrorGuards.promoting),
     'GUARD_REQUIRED',
   );
@@ -167,9 +195,11 @@ async function copyLastOffsets(
     );
   };
   return {
-    refusals: refusing.map(
-      (group) =>
-        `group "${group}" has members here, so it cannot take the source's newer offsets; stop them`,
+    refusals: failures.concat(
+      refusing.map(
+        (group) =>
+          `group "${group}" has members here, so it cannot take the source's newer offsets; stop them`,
+      ),
     ),
     warnings: groups
       .filter(isAhead)
@@ -187,7 +217,7 @@ async function describeEnds(clusters: Clusters, topics: readonly LocalTopic[]): 
   );
   return Promise.all(
     keys.map(async (key) => {
-      const read = async () => localLogs.bounds(await localLogs.locate(key, signal), signal);
+      const read = () => localLogs.boundsOf(key, signal);
       const bounds = await clusters.persist(read).catch(() => undefined);
       const from = bounds === undefined ? 'that were not copied' : `from offset ${bounds.end} on`;
       return `${partitionName(key)} lacks any records that the source had ${from}`;
@@ -195,12 +225,18 @@ async function describeEnds(clusters: Clusters, topics: readonly LocalTopic[]): 
   );
 }
 
-function setGuard(
-  { client, signal }: Clusters,
+/** Leaves alone a topic that another promotion has opened meanwhile. */
+async function setGuard(
+  clusters: Clusters,
   topics: readonly { readonly name: string }[],
   guard: string | undefined,
 ): Promise<void> {
-  return forEachConcurrent(topics, 16, ({ name }) =>
+  const { client, signal } = clusters;
+  const names = new Set(topics.map(({ name }) => name));
+  const mirrors = (await clusters.localTopics()).filter(
+    (topic) => isMirror(topic) && names.has(topic.name),
+  );
+  await forEachConcurrent(mirrors, 16, ({ name }) =>
     client.admin.alterTopic(name, { 'guard.lock': guard }, { signal }),
   );
 }

@@ -13,6 +13,7 @@ import { plural } from '../../client/cli/output.ts';
 import { toBaseUnit } from '../../client/cli/units.ts';
 import { isHostPort } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { parseAddress } from '../../proto/model/node-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
@@ -22,6 +23,7 @@ import type { Clusters } from './clusters.ts';
 import {
   groupsOption,
   lockPrefix,
+  type MirrorClaim,
   mirrorOptions,
   newTopicOptions,
   parseTopicChoices,
@@ -30,6 +32,7 @@ import {
   withClusters,
 } from './command-support.ts';
 import { Mirror, type MirrorOptions } from './mirror.ts';
+import type { Skip } from './partition-copy.ts';
 
 export const mirrorRunCommand: Command = {
   options: mirrorOptions(
@@ -46,7 +49,8 @@ export const mirrorRunCommand: Command = {
       name: 'skip',
       value: 'TOPIC/N@OFFSET',
       repeated: true,
-      description: 'Do without the records at which a partition has stopped. Repeatable.',
+      description:
+        'Do without the records at which a partition has stopped, at one offset or from FIRST-LAST. Repeatable.',
     },
     {
       name: 'interval',
@@ -91,14 +95,17 @@ async function runMirror(context: CommandContext): Promise<number> {
     using _progress = reportProgress(context, clusters.clock, running);
     for (;;) {
       await using lock = await acquire(context, clusters, lockName);
+      context.output.note(`Mirroring ${context.option('topics')} from ${context.option('from')}.`);
       running.mirror = new Mirror(open(AbortSignal.any([context.signal, lock.signal])), options);
-      const failure = await running.mirror.run().catch(HighwaterError.from);
+      const failure = await running.mirror
+        .run()
+        .catch((caught: unknown) => HighwaterError.from(caught));
       running.mirror = undefined;
       if (failure === undefined) break;
       if (context.signal.aborted || !lock.signal.aborted) throw failure;
     }
     context.output.result('Every topic has been promoted, so the mirror has ended.', {
-      promoted: true,
+      ended: true,
     });
     return exitCodes.ok;
   });
@@ -106,16 +113,11 @@ async function runMirror(context: CommandContext): Promise<number> {
 
 function parseOptions(context: CommandContext): MirrorOptions {
   const { output } = context;
-  const invalid = context.options('skip').find((skip) => !/^[^/]+\/\d+@\d+$/.test(skip));
-  if (invalid !== undefined)
-    throw new UsageError(
-      `--skip ${JSON.stringify(invalid)}: expected a place such as orders/0@1200`,
-    );
   const rate = context.option('rate');
   const warned = new Set<string>();
   return {
     ...parseTopicChoices(context),
-    skips: new Set(context.options('skip')),
+    skips: context.options('skip').map(parseSkip),
     intervalMs: Math.max(100, durationOption(context, 'interval') ?? 0),
     bytesPerSecond:
       rate === undefined
@@ -128,6 +130,14 @@ function parseOptions(context: CommandContext): MirrorOptions {
       warned.add(warning);
     },
   };
+}
+
+function parseSkip(text: string): Skip {
+  const [, partition, from, to = from] = /^([^/]+\/\d+)@(\d+)(?:-(\d+))?$/.exec(text) ?? [];
+  if (partition !== undefined) return { partition, from: Number(from), to: Number(to) };
+  throw new UsageError(
+    `--skip ${JSON.stringify(text)}: expected a place such as orders/0@1200, or a range such as orders/0@0-5000`,
+  );
 }
 
 /** Resolves to false if topics are selected, but none can be copied. */
@@ -143,12 +153,15 @@ async function checkSelection(context: CommandContext, clusters: Clusters): Prom
   return false;
 }
 
-async function acquire(
-  { output, signal, option }: CommandContext,
-  { client }: Clusters,
-  name: string,
-) {
-  const value = `${option('topics')?.slice(0, 200)} on ${hostname()}, process ${process.pid}`;
+async function acquire(context: CommandContext, { client }: Clusters, name: string) {
+  const { output, signal } = context;
+  const claim: MirrorClaim = { process: `process ${process.pid} on ${hostname()}` };
+  const full = JSON.stringify({
+    ...claim,
+    topics: context.option('topics'),
+    exclude: context.option('exclude'),
+  });
+  const value = Buffer.byteLength(full) <= limits.maxLockValueBytes ? full : JSON.stringify(claim);
   const free = await client.tryLock(name, { value, signal });
   if (free !== undefined) return free;
   output.note(
@@ -177,9 +190,18 @@ function reportProgress(context: CommandContext, clock: Clock, running: Running)
     const lag = partitions.reduce((sum, copy) => sum + (copy.lag ?? 0), 0);
     last = { atMs: clock.now(), bytes: copiedBytes };
     const trouble = problems.length === 0 ? '' : `, with ${plural(problems.length, 'problem')}`;
+    const offsetsAwait = mirror.offsetsAgeMs > progressMs ? mirror.offsetsAwait : undefined;
+    const wait =
+      offsetsAwait === undefined ? '' : ` Group offsets wait for the records of ${offsetsAwait}.`;
     context.output.result(
-      `Copying ${plural(partitions.length, 'partition')} at ${(bytesPerSecond / 1e6).toFixed(1)} MB/s, ${plural(lag, 'offset')} behind${trouble}.`,
-      { partitions: partitions.length, bytesPerSecond, lag, problems: problems.length },
+      `Copying ${plural(partitions.length, 'partition')} at ${(bytesPerSecond / 1e6).toFixed(1)} MB/s, ${plural(lag, 'offset')} behind${trouble}.${wait}`,
+      {
+        partitions: partitions.length,
+        bytesPerSecond,
+        lag,
+        problems: problems.length,
+        offsetsAwait,
+      },
     );
   };
   const tick = (): void => {

@@ -9,16 +9,22 @@ import type { Clusters } from './clusters.ts';
 import {
   groupsOption,
   lockPrefix,
+  type MirrorClaim,
   mirrorOptions,
+  noGroupsWarning,
   printAll,
   requireOptions,
+  topicSelector,
   withClusters,
 } from './command-support.ts';
 import { describeStop, type PartitionState, partitionName } from './core/progress.ts';
 import { isMirror, type TopicPair } from './core/topics.ts';
+import { readGroups } from './kafka-admin.ts';
 import { forcePromotion, inspect, type Promotion, partitionsOf, promote } from './promotion.ts';
 
 const allMirrors = 'By default, all that are mirrors of the source.';
+/** A promotion that gives up closes its topics again, which another must not have opened meanwhile. */
+const promotionLock = 'mirror/promotion';
 const concurrentVerifications = 4;
 
 export const mirrorStatusCommand: Command = {
@@ -62,9 +68,15 @@ export const mirrorPromoteCommand: Command = {
   run(context) {
     requireOptions(context, 'topics', ...(context.has('force') ? [] : ['from']));
     const settleMs = durationOption(context, 'settle') ?? 0;
-    return withClusters(context, async (open) =>
-      printPromotion(context, await runPromotion(context, open(), settleMs)),
-    );
+    return withClusters(context, async (open) => {
+      const { signal, output } = context;
+      const { client } = open();
+      const free = await client.tryLock(promotionLock, { signal });
+      if (free === undefined) output.note('Waiting for another promotion to end.');
+      await using lock = free ?? (await client.lock(promotionLock, { signal }));
+      const clusters = open(AbortSignal.any([signal, lock.signal]));
+      return printPromotion(context, await runPromotion(context, clusters, settleMs));
+    });
   },
 };
 
@@ -95,8 +107,12 @@ async function printStatus(context: CommandContext, clusters: Clusters): Promise
   const { topics, partitions, problems: unread } = await inspect(clusters, pairs);
   const locks = await clusters.client.locks.list({ signal });
   const running = locks.flatMap(({ name, holder }) =>
-    name.startsWith(lockPrefix(clusterId)) && holder ? holder.value : [],
+    name.startsWith(lockPrefix(clusterId)) && holder
+      ? (JSON.parse(holder.value) as MirrorClaim)
+      : [],
   );
+  const selectors = running.map(topicSelector);
+  const idle = topics.filter(({ name }) => !selectors.some((selects) => selects(name)));
   const promoted = pairs.filter(({ state }) => state === 'promoted');
   output.rows(['topic', 'partition', 'state', 'sourceEnd', 'mirrorEnd', 'lag'], [
     ...partitions.map((state) => {
@@ -113,9 +129,9 @@ async function printStatus(context: CommandContext, clusters: Clusters): Promise
     ...promoted.map(({ name }) => ({ topic: name, state: 'promoted' })),
   ] as Record<string, string | number>[]);
   const problems = [
-    ...(running.length === 0 && topics.length > 0
-      ? ['no mirror is running; start "highwater mirror run"']
-      : []),
+    ...idle.map(
+      ({ name }) => `no mirror of topic "${name}" is running; start "highwater mirror run"`,
+    ),
     ...topics
       .filter(({ state }) => state === 'promoting')
       .map(
@@ -127,9 +143,32 @@ async function printStatus(context: CommandContext, clusters: Clusters): Promise
       state.stop === undefined ? [] : describeStop(partitionName(state), state.stop),
     ),
   ];
-  printAll(context, 'Running', running);
+  printAll(
+    context,
+    'Running',
+    running.map((claim) => `${claim.process}, for ${claim.topics ?? 'many topics'}`),
+  );
+  printAll(context, 'Groups', [
+    await describeGroups(clusters, topics).catch(
+      (caught: unknown) => HighwaterError.from(caught).message,
+    ),
+  ]);
   printAll(context, 'Problem', problems);
   return problems.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
+}
+
+async function describeGroups(clusters: Clusters, topics: readonly TopicPair[]): Promise<string> {
+  const read = async (client: Clusters['source']) =>
+    (await readGroups(client, clusters.groupQuery(topics))).flatMap(({ group, offsets }) =>
+      offsets.length > 0 ? group : [],
+    );
+  const [theirs, ours] = await Promise.all([read(clusters.source), read(clusters.local)]);
+  if (theirs.length === 0 && topics.length > 0) return noGroupsWarning;
+  const missing = theirs.filter((group) => !ours.includes(group));
+  const summary = `${theirs.length - missing.length} of ${theirs.length} have offsets here`;
+  return missing.length === 0
+    ? summary
+    : `${summary}. The others, such as "${missing[0]}", get theirs once every partition has caught up`;
 }
 
 function describeState({ source, mirror, stop }: PartitionState): string {
@@ -157,18 +196,28 @@ async function verify(context: CommandContext, clusters: Clusters): Promise<numb
         const pair = await clusters.openPair(topic, partition);
         return { ...pair.state, ...(await pair.verify()) };
       };
-      const { source, mirror, stop, matched, problems: found } = await clusters.persist(compare);
       const name = `${topic.name}/${partition}`;
+      // A long scan has used up its time for retries when its leader changes.
+      const result = await clusters
+        .persist(compare)
+        .catch(() => clusters.persist(compare))
+        .catch((caught: unknown) => HighwaterError.from(caught));
+      context.signal.throwIfAborted();
+      if (result instanceof HighwaterError)
+        return void problems.push(`${name} cannot be compared: ${result.message}`);
+      const { source, mirror, stop, matched, problems: found } = result;
       const notCopiedYet = Math.max(0, source.end - Math.max(mirror.end, source.start));
       rows[index] = { topic: topic.name, partition, equalRecords: matched, notCopiedYet };
       problems.push(...found.map((problem) => `in ${name}, ${problem}`));
       // After a promotion, this cluster's log grows by itself.
       if (stop !== undefined && topic.state !== 'promoted') problems.push(describeStop(name, stop));
       if (notCopiedYet > 0 && topic.state === 'promoted')
-        problems.push(`${name} was promoted without the source's offsets from ${mirror.end} on`);
+        problems.push(
+          `${name} lacks the source's offsets from ${mirror.end} on, so its promotion was forced, or a producer still writes to the source`,
+        );
     },
   );
-  output.rows(['topic', 'partition', 'equalRecords', 'notCopiedYet'], rows);
+  output.rows(['topic', 'partition', 'equalRecords', 'notCopiedYet'], rows.flat());
   printAll(context, 'Problem', problems);
   const sum = (field: 'equalRecords' | 'notCopiedYet'): number =>
     rows.reduce((total, row) => total + row[field], 0);
@@ -195,7 +244,10 @@ async function runPromotion(
       'no topic that matches --topics is a mirror; start one with "highwater mirror run"',
     );
   const failure = context.has('from')
-    ? await clusters.identify().then(() => undefined, HighwaterError.from)
+    ? await clusters.identify().then(
+        () => undefined,
+        (caught: unknown) => HighwaterError.from(caught),
+      )
     : undefined;
   if (failure !== undefined && !failure.retriable) throw failure;
   if (context.has('force')) {
@@ -204,8 +256,9 @@ async function runPromotion(
   }
   if (failure !== undefined)
     throw new HighwaterError(
-      'INVALID_REQUEST',
-      `${failure.message}; if the source is gone for good, add --force`,
+      failure.code,
+      `${failure.message}; if it is gone for good, add --force`,
+      { details: failure.details },
     );
   output.note(`Checking that the source stays unchanged for ${settleMs / 1_000} s.`);
   return promote(clusters, settleMs);
@@ -213,8 +266,10 @@ async function runPromotion(
 
 function printPromotion(
   context: CommandContext,
-  { topics, blockers, warnings }: Promotion,
+  { topics, groups, blockers, warnings }: Promotion,
 ): number {
+  if (groups?.length === 0 && topics.length > 0) printAll(context, 'Warning', [noGroupsWarning]);
+  else if (groups?.length) printAll(context, 'Groups', [groups.join(', ')]);
   printAll(context, 'Problem', blockers);
   printAll(context, 'Warning', warnings, Infinity);
   const done =

@@ -233,12 +233,12 @@ const appliedDefinitions = {
   'mirrored.from': {
     type: {
       kind: 'text',
-      pattern: /^([!-~]{1,128}\/[\w-]{1,64})?$/,
+      pattern: /^([!-~]{1,128}\/[\w-]{1,64}(@0)?)?$/,
       expected: 'CLUSTER_ID/TOPIC_ID, or empty',
     },
     default: '',
     description:
-      'Set by `highwater mirror` to the IDs of the source, so that it never mixes two topics.',
+      'Set by `highwater mirror` to the IDs of the source, so that it never mixes two topics. @0 means that the source had deleted nothing yet.',
   },
 } as const satisfies SettingTable;
 

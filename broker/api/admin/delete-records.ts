@@ -1,10 +1,11 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { failureToError } from '../../../proto/model/failure.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import { isMirrorGuard } from '../../../proto/model/mirror.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type WaitOptions, waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { type HostedPartitions, highWatermarkUnknown, noTopicId } from '../hosted-partitions.ts';
-import { refuseOtherGuard } from '../produce/closed-topics.ts';
+import { refuseIfClosed, refuseOtherGuard } from '../produce/closed-topics.ts';
 
 export interface DeleteRecordsRequest {
   readonly topic: string;
@@ -32,7 +33,11 @@ export async function deleteRecords(
   wait: Pick<WaitOptions, 'clock' | 'deadlineMs' | 'signal'>,
 ): Promise<{ logStartOffset: Offset }> {
   const { replica, leadership, topic } = findLeader(partitions, request, 'delete');
-  const refusal = refuseOtherGuard(request.topicGuard, topic.guardLock);
+  // Only the mirror deletes from a mirror, or a group could lack its records after the promotion.
+  const isForeign = request.topicGuard === undefined && isMirrorGuard(topic.guardLock);
+  const refusal = isForeign
+    ? refuseIfClosed(topic.name, topic.guardLock)
+    : refuseOtherGuard(request.topicGuard, topic.guardLock);
   if (refusal !== undefined) throw failureToError(refusal);
   const subscribe = (wake: () => void) => replica.onceChanged(wake);
   const waitAsLeader = (condition: () => boolean): Promise<boolean> =>

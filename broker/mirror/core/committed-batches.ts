@@ -54,8 +54,8 @@ export function selectCommitted(
     const isHidden =
       isControl(header) || (isTransactional(header) && aborting.has(header.producerId));
     if (!isHidden && header.recordCount > 0 && header.lastOffset >= from) {
-      const checked = checksRecords ? validateRecords(records, header) : {};
-      if ('reason' in checked)
+      const checked = checksRecords ? validateRecords(records, header) : undefined;
+      if (checked !== undefined && 'kind' in checked)
         return {
           headers,
           next,

@@ -60,10 +60,14 @@ export function partitionName({
 }
 
 /** The mirror's end is the only record of its progress, so it must lie within the source's log (S92). */
-export function judgeBounds(source: Bounds, mirror: Bounds): Stop | undefined {
+export function judgeBounds(
+  source: Bounds,
+  mirror: Bounds,
+  startedWhole: boolean,
+): Stop | undefined {
   if (mirror.end > source.end)
     return truncated(`it ends at offset ${source.end}, but the mirror has reached ${mirror.end}`);
-  if (mirror.end === 0 || mirror.end >= source.start) return undefined;
+  if (mirror.end >= source.start || (mirror.end === 0 && !startedWhole)) return undefined;
   const reason = `the source has deleted offsets ${mirror.end} to ${source.start - 1}, which were not copied`;
   return { reason, skipAt: mirror.end };
 }
@@ -77,7 +81,7 @@ export function describeStop(partition: string, { reason, skipAt }: Stop): strin
   const remedy =
     skipAt === undefined
       ? 'Delete the topic here to copy it afresh, or promote it with --force'
-      : `To do without those records, run the mirror with --skip ${partition}@${skipAt}`;
+      : `To do without those records, restart the mirror with --skip ${partition}@${skipAt}`;
   return `${partition} is stopped, because ${reason}. ${remedy}`;
 }
 
@@ -133,6 +137,8 @@ function findPartitionBlocker(
     return `${name} is still being written on the source; stop its producers`;
   if (source.stableEnd < source.end)
     return `${name} has an open transaction at offset ${source.stableEnd}; wait for its end`;
+  if (mirror.start > source.start)
+    return `${name} lacks offsets ${source.start} to ${mirror.start - 1}; delete the topic here to copy it afresh`;
   if (mirror.end === source.end) return undefined;
   return `${name} lacks offsets ${mirror.end} to ${source.end - 1}; let "highwater mirror run" copy them`;
 }

@@ -3,7 +3,12 @@
 import { type Acl, matchesFilter } from '../../../proto/model/acls.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import { isMirrorGuard, mirrorGuards } from '../../../proto/model/mirror.ts';
-import { formatSettingError, normalizeSetting } from '../../../proto/model/setting.ts';
+import { isRestoring } from '../../../proto/model/restore.ts';
+import {
+  formatSettingError,
+  normalizeSetting,
+  type SettingDefinition,
+} from '../../../proto/model/setting.ts';
 import {
   describeTopicSettings,
   type TopicConfigSources,
@@ -36,12 +41,17 @@ export interface MirroredTopic {
   readonly name: string;
   readonly source: SourceTopic;
   readonly local: LocalTopic;
+  /** The source had deleted nothing when the mirror was created, so even an empty one has its place. */
+  readonly startedWhole: boolean;
 }
 
 export type TopicPair =
   | MirroredTopic
   | { readonly state: 'new'; readonly name: string; readonly source: SourceTopic }
   | { readonly state: 'stopped'; readonly name: string; readonly problem: string };
+
+/** Follows the origin in `mirrored.from` if the mirror `startedWhole`. */
+export const wholeMark = '@0';
 
 export function isMirror({ config }: LocalTopic): boolean {
   return isMirrorGuard(readTopicSetting(config, 'guard.lock'));
@@ -70,16 +80,19 @@ function pair(source: SourceTopic, local: LocalTopic | undefined): TopicPair {
   const { name, origin } = source;
   if (local === undefined) return { state: 'new', name, source };
   const known = readTopicSetting(local.config, 'mirrored.from');
-  if (known !== origin)
+  const startedWhole = known === origin + wholeMark;
+  if (isRestoring({ guardLock: readTopicSetting(local.config, 'guard.lock') }))
+    return stopped(name, 'it is being restored here');
+  if (known !== origin && !startedWhole)
     return stopped(
       name,
       isMirror(local)
         ? `the source was recreated, or is another cluster: its IDs are ${origin}, but the mirror is of ${known}. Delete the topic here to copy it afresh`
         : 'this cluster already has a topic of that name, which is never overwritten. Delete it, or leave it out with --exclude',
     );
-  if (!isMirror(local)) return { state: 'promoted', name, source, local };
+  if (!isMirror(local)) return { state: 'promoted', name, source, local, startedWhole };
   const isCopying = readTopicSetting(local.config, 'guard.lock') === mirrorGuards.copying;
-  return { state: isCopying ? 'copying' : 'promoting', name, source, local };
+  return { state: isCopying ? 'copying' : 'promoting', name, source, local, startedWhole };
 }
 
 function stopped(name: string, reason: string): TopicPair {
@@ -123,8 +136,13 @@ const tieringSettings: ReadonlySet<string> = new Set<TopicSettingName>([
   'local.retention.ms',
   'local.retention.bytes',
 ]);
-const definitions = new Map(
-  acceptedTopicSettings.map((setting) => [String(setting.name), setting]),
+/** Unless someone has chosen a value on the source, this cluster's default is the better one. */
+const ownDefaults: ReadonlySet<string> = new Set<TopicSettingName>([
+  'segment.bytes',
+  'min.insync.replicas',
+]);
+const definitions = new Map<string, SettingDefinition>(
+  acceptedTopicSettings.map((setting) => [setting.name, setting]),
 );
 
 /** Copies effective values, so that a broker-wide retention is not replaced by this cluster's default. */
@@ -141,9 +159,8 @@ export function planSettings(
   for (const { name, value: text, setBy } of settings) {
     const definition = definitions.get(name);
     const isLocal = localSettings.has(name) || (tieringSettings.has(name) && !copiesTiering);
-    // A default that only tunes the source's storage says nothing about the records.
     const isTuning =
-      setBy === 'default' && (definition?.isIgnored === true || name === 'segment.bytes');
+      setBy === 'default' && (definition?.isIgnored === true || ownDefaults.has(name));
     if (overrides.has(name) || isTuning) continue;
     if (definition === undefined || isLocal) {
       if (setBy !== 'default') omitted.push(`${name}=${text}`);

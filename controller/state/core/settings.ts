@@ -3,6 +3,8 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { settingsPool } from '../../../proto/metadata/state-pool.ts';
 import type { StateCharge } from '../../../proto/model/client-state.ts';
+import { isMirrorGuard } from '../../../proto/model/mirror.ts';
+import { isRestoring } from '../../../proto/model/restore.ts';
 import {
   findSetting,
   formatSettingError,
@@ -28,7 +30,7 @@ export function editSettings(
   defaults?: ReadonlyMap<string, string>,
 ): Map<string, string> | Rejection {
   const config = new Map([
-    ...(resetOthers === true ? [] : current),
+    ...(resetOthers === true ? copyMarks(current) : current),
     ...normalizeSettings(definitions, set),
   ]);
   for (const name of reset) {
@@ -91,4 +93,13 @@ export function checkSettingsQuota(
     before === undefined ? 'new' : 'more',
   );
   return error && rejected(error.code, error.message, error.details);
+}
+
+/** A tool that replaces all settings must not open a topic that is being restored or mirrored. */
+function copyMarks(config: ReadonlyMap<string, string>): (readonly [string, string])[] {
+  const guardLock = config.get('guard.lock');
+  if (!isRestoring({ guardLock }) && !isMirrorGuard(guardLock)) return [];
+  return [...config].filter(([name]) =>
+    ['guard.lock', 'restored.from', 'mirrored.from'].includes(name),
+  );
 }

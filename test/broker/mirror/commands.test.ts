@@ -100,7 +100,9 @@ it('copies records, offsets and ACLs with only the documented rights, and ends o
     output: expect.stringContaining('2 equal records') as unknown,
   });
   const rights = async () =>
-    (await target.root.admin.acls.list({ principal: 'User:app' })).map(({ operation }) => operation);
+    (await target.root.admin.acls.list({ principal: 'User:app' })).map(
+      ({ operation }) => operation,
+    );
   await expect.poll(rights, patiently).toEqual(['write']);
   await source.root.admin.acls.alter({
     remove: [acl('write topic shop', { principal: 'User:app' })],
@@ -118,7 +120,7 @@ it('promotes without a source only by force, and says what may be missing', asyn
   await target.root.admin.createTopic({ name: 'orphan', config: { 'guard.lock': '__mirroring' } });
   const line = `promote --from 127.0.0.1:${port} --topics orphan`;
   expect(await run(line)).toMatchObject({
-    code: 1,
+    code: 3,
     output: expect.stringContaining('add --force') as unknown,
   });
   expect((await run(`${line} --force`)).output).toMatch(

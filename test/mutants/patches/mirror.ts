@@ -48,9 +48,7 @@ export const mirrorMutants: readonly Mutant[] = [
     name: 'mirror/skip-deleted-records',
     rule: 'S92',
     breaks: 'The mirror continues after records that the source deleted uncopied.',
-    patches: [
-      { file: progress, find: 'mirror.end === 0 || mirror.end >= source.start', replace: 'true' },
-    ],
+    patches: [{ file: progress, find: 'mirror.end >= source.start', replace: 'true' }],
   },
   {
     name: 'mirror/apply-own-retention',
@@ -68,7 +66,13 @@ export const mirrorMutants: readonly Mutant[] = [
     name: 'mirror/mix-topics',
     rule: 'S93',
     breaks: 'A recreated source is copied into the old mirror.',
-    patches: [{ file: topics, find: 'if (known !== origin)', replace: "if (known === '')" }],
+    patches: [
+      {
+        file: topics,
+        find: 'if (known !== origin && !startedWhole)',
+        replace: "if (known === '')",
+      },
+    ],
   },
   {
     name: 'mirror/accept-late-mirror',
@@ -87,7 +91,7 @@ export const mirrorMutants: readonly Mutant[] = [
     rule: 'S94',
     breaks: 'Offsets are committed while outputs have yet to be copied.',
     patches: [
-      { file: 'broker/mirror/mirror.ts', find: '(copy.end ?? -1) >= end', replace: 'true' },
+      { file: 'broker/mirror/mirror.ts', find: '(copy.end ?? -1) < end', replace: 'false' },
     ],
   },
   {

@@ -124,7 +124,7 @@ export class MirrorScene {
       copiesAcls: false,
       overrides: new Map(),
       replicationFactor: undefined,
-      skips: new Set(),
+      skips: [],
       note: () => undefined,
       warn: (warning) => void this.warnings.push(warning),
       ...options,

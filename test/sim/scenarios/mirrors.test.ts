@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { promote } from '../../../broker/mirror/promotion.ts';
+import { forcePromotion, promote } from '../../../broker/mirror/promotion.ts';
+import { alterConfigsApi } from '../../../proto/kafka/messages/admin.ts';
 import { MirrorScene } from './mirror-scene.ts';
 import {
   compacted,
@@ -40,6 +41,28 @@ describe('a mirror', () => {
   it('writes neither to an existing topic nor from a recreated one', expectOtherTopicsUntouched);
   it('keeps exactly the records that the source keeps', slow, expectSourceDecidesRetention);
   it('never moves a group back that has come to this cluster', slow, expectMovedGroupKeepsOffsets);
+
+  it('that is still empty stops too if records are deleted uncopied', () =>
+    MirrorScene.play(async (scene) => {
+      await scene.source.create('orders');
+      await scene.copyAll();
+      await scene.source.send('orders', 'a', 'b');
+      await scene.source.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1n });
+      expect(await scene.findProblems()).toContain('deleted offsets 0 to 0');
+    }));
+
+  it('stays closed when a tool replaces all its settings', () =>
+    MirrorScene.play(async (scene) => {
+      await scene.source.create('orders');
+      await scene.copyAll();
+      const configs = [{ name: 'retention.ms', value: '1000' }];
+      const resources = [{ resourceType: 2, resourceName: 'orders', configs }];
+      const { responses } = await scene.clusters.local.sendToController(alterConfigsApi, {
+        resources,
+      });
+      expect(responses[0]?.errorCode).toBe(0);
+      expect(await scene.clusters.survey()).toMatchObject([{ state: 'copying' }]);
+    }));
 
   it('follows new topics, partitions and settings, with the defaults of the source', () =>
     MirrorScene.play(async (scene) => {
@@ -90,6 +113,26 @@ describe('a promotion', () => {
   );
   it('copies the last offsets, and fences every mirror', expectLateMirrorFenced);
   it('by force skips no input whose output was not copied', expectForcedPromotionSkipsNothing);
+
+  it('by force ends a mirror whose source is gone', () =>
+    MirrorScene.play(async (scene) => {
+      await scene.source.create('orders');
+      const { ended } = scene.startMirror();
+      await scene.untilCaughtUp();
+      scene.source.cluster.node(1)?.kill();
+      await forcePromotion(scene.clusters, false);
+      expect(await ended).toBe(true);
+    }));
+
+  it('applies the deletions that the mirror has missed', () =>
+    MirrorScene.play(async (scene) => {
+      await scene.source.create('orders');
+      await scene.source.send('orders', 'erased', 'kept');
+      await scene.copyAll();
+      await scene.source.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1n });
+      await promote(scene.clusters, 0);
+      expect(await scene.target.read('orders')).toEqual(['0@1 kept=kept']);
+    }));
 
   it('that was interrupted lets the mirror continue if the source has moved on', () =>
     MirrorScene.play(async (scene) => {

@@ -149,6 +149,7 @@ export function expectDeletionStops(): Promise<void> {
     await scene.copyAll();
     for (const topic of ['orders', 'other']) await source.send(topic, 'b', 'c');
     await source.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2n });
+    await source.commit('billing', 'other', 2n);
     match(
       await scene.findProblems(),
       /deleted offsets 1 to 1, which were not copied.*--skip orders\/0@1/,
@@ -157,7 +158,8 @@ export function expectDeletionStops(): Promise<void> {
       [await target.read('orders'), (await target.read('other')).length],
       [['0@0 a=a'], 2],
     );
-    await scene.copyAll({ skips: new Set(['orders/0@1']) });
+    deepStrictEqual(await target.committed('billing'), []);
+    await scene.copyAll({ skips: [{ partition: 'orders/0', from: 1, to: 1 }] });
     deepStrictEqual(await target.read('orders'), ['0@2 c=c']);
     match(scene.warnings.join(), /skipping records of orders\/0/);
   });
@@ -245,6 +247,10 @@ export function expectLateMirrorFenced(): Promise<void> {
     await source.send('orders', 'a', 'b');
     await scene.copyAll();
     await source.commit('billing', 'orders', 2n);
+    await rejects(
+      target.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1n }),
+      /is a mirror/,
+    );
     await promote(clusters, 0);
     const [{ topicId } = { topicId: undefined }] = await clusters.localTopics();
     ok(topicId !== undefined);
