@@ -37,8 +37,6 @@ export interface ClientRuntime {
   readonly isEncrypted?: boolean;
   /** Whether the connector presents a client certificate. */
   readonly hasCertificate?: boolean;
-  /** Tries the bootstrap addresses in order. By default, clients spread out over them. */
-  readonly bootstrapsInOrder?: boolean;
   /** Throws if a test framework has stopped the timers on which the connector depends. */
   readonly checkTimers?: () => void;
   /** Reports problems that no request fails with. */

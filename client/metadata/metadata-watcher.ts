@@ -61,10 +61,9 @@ export class MetadataWatcher {
 
   constructor(options: MetadataWatcherOptions) {
     this.#options = options;
-    const { random, bootstrapsInOrder } = options.runtime;
     this.#rotation = new BrokerRotation(
       options.brokers,
-      bootstrapsInOrder ? 0 : random.below(Math.max(1, options.brokers.length)),
+      options.runtime.random.below(Math.max(1, options.brokers.length)),
     );
     this.#connect();
   }

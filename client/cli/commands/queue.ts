@@ -99,9 +99,12 @@ export const queueCreateCommand: Command = {
         throw new UsageError('--topic is required: name the topic that holds the jobs');
       const ifNotExists = context.has('if-not-exists');
       await admin.createQueue({ ...config, name, topics, ifNotExists }, { signal: context.signal });
-      context.output.result(ifNotExists ? `Queue "${name}" exists.` : `Created queue "${name}".`, {
-        queue: name,
-      });
+      context.output.result(
+        ifNotExists ? `Queue "${name}" is ready.` : `Created queue "${name}".`,
+        {
+          queue: name,
+        },
+      );
       return exitCodes.ok;
     }),
 };
