@@ -37,7 +37,7 @@ describe('highwater queue', () => {
       'Created',
     );
     expect(await cli(queueCreateCommand, 'sms --topic jobs --if-not-exists')).toBe(
-      'Queue "sms" exists.\n',
+      'Queue "sms" is ready.\n',
     );
     expect(await cli(queueAlterCommand, 'sms')).toContain('nothing to change');
     await cli(queueAlterCommand, 'sms --attempts 9 --reset queue.order');
