@@ -42,9 +42,12 @@ const progressIntervalMs = 5_000;
 const retryDelaysMs = [100, 1_000, 5_000, 15_000];
 const maxNamedTopics = 10;
 
-/** `fallback` applies unless the options or the environment name a bucket. */
-export function sourceUrl(context: CommandContext, fallback?: string): string {
-  const url = context.option('from') || context.environment['HIGHWATER_REMOTE_STORAGE'] || fallback;
+export function namedBucket(context: CommandContext): string | undefined {
+  return (context.option('from') ?? context.environment['HIGHWATER_REMOTE_STORAGE']) || undefined;
+}
+
+export function sourceUrl(context: CommandContext): string {
+  const url = namedBucket(context);
   if (!url) throw new UsageError('--from is required, such as --from s3://bucket/prefix');
   return url;
 }

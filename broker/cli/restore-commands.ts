@@ -28,6 +28,7 @@ import {
   fromOption,
   logColumns,
   megabytes,
+  namedBucket,
   parsePointChoice,
   printPoint,
   printWarning,
@@ -106,16 +107,19 @@ export const clusterRestoreCommand: Command = {
   run: runRestore,
 };
 
-function runRestore(context: CommandContext): Promise<number> {
+async function runRestore(context: CommandContext): Promise<number> {
   const options = parseOptions(context);
+  const restore = (client: Client, bucket: BackupBucket) =>
+    restoreFrom(bucket, client, context, options);
+  const url = namedBucket(context);
+  if (url !== undefined)
+    return withBucket(context, url, (bucket) =>
+      withClient(context, (client) => restore(client, bucket)),
+    );
   return withClient(context, async (client) => {
     const cluster = await client.admin.describeCluster({ signal: context.signal });
-    const own = context.has('from')
-      ? undefined
-      : await findOwnBucket(client, cluster).catch(() => undefined);
-    return withBucket(context, sourceUrl(context, own), (bucket) =>
-      restoreFrom(bucket, client, context, options),
-    );
+    const own = await findOwnBucket(client, cluster).catch(() => sourceUrl(context));
+    return withBucket(context, own, (bucket) => restore(client, bucket));
   });
 }
 

@@ -30,6 +30,8 @@ export interface ObjectStore {
   folders(folder: string): Promise<string[]>;
   /** Cancels the operations in flight, where possible, and releases connections. */
   close(): void;
+  /** After `close`, resolves once the store has no local file open. */
+  settled?(): Promise<unknown>;
 }
 
 export interface GetOptions {

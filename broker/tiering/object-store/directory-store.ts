@@ -39,6 +39,7 @@ export class DirectoryStore implements ObjectStore {
   readonly #root: string;
   /** Keeps a slow disk from occupying the thread pool, which the logs need. */
   readonly #operations = new Semaphore(2);
+  readonly #running = new Set<Promise<unknown>>();
   #isClosed = false;
   #hasWritten = false;
 
@@ -90,6 +91,10 @@ export class DirectoryStore implements ObjectStore {
 
   close(): void {
     this.#isClosed = true;
+  }
+
+  settled(): Promise<unknown> {
+    return Promise.allSettled(this.#running);
   }
 
   /** Returns whether the condition held. Fails with ENOENT if another writer interfered. */
@@ -160,7 +165,12 @@ export class DirectoryStore implements ObjectStore {
     try {
       // Keys can come from manifests, which must not be able to name files elsewhere.
       if (key !== '' && !isObjectKey(key)) throw new Error('the key is invalid');
-      return await this.#operations.run(() => operation(join(this.#root, key)), signal);
+      const running = this.#operations.run(() => {
+        if (this.#isClosed) throw new Error('the store is closed');
+        return operation(join(this.#root, key));
+      }, signal);
+      this.#running.add(running);
+      return await running.finally(() => this.#running.delete(running));
     } catch (caught) {
       const { code = '', message } = caught as NodeJS.ErrnoException;
       const kind = ['EACCES', 'EPERM', 'EROFS'].includes(code) ? 'denied' : 'unavailable';
