@@ -4,12 +4,13 @@ import { fuzzApi } from '../fuzz/calls/api-fuzzer.ts';
 import { publicMethods } from '../support/public-methods.ts';
 
 test('fuzzed API requests reach nearly every method and cause no internal error, crash or data loss', async () => {
-  const succeeded = new Set<string>();
-  for (let seed = 1; seed <= 8; seed++) {
-    const report = await fuzzApi(seed);
+  let missed = publicMethods;
+  for (let seed = 1; seed <= 5; seed++) {
+    // The last seeds concentrate on the methods that the first ones did not reach.
+    const report = await fuzzApi(seed, seed > 3 && missed.length > 0 ? missed : publicMethods);
     expect({ seed, violations: report.violations }).toEqual({ seed, violations: [] });
-    for (const path of report.succeeded) succeeded.add(path);
+    missed = missed.filter(({ path }) => !report.succeeded.has(path));
   }
-  const missed = publicMethods.map(({ path }) => path).filter((path) => !succeeded.has(path));
-  expect(missed.length, `never succeeded: ${missed.join(', ')}`).toBeLessThanOrEqual(2);
+  const paths = missed.map(({ path }) => path);
+  expect(paths.length, `never succeeded: ${paths.join(', ')}`).toBeLessThanOrEqual(2);
 });

@@ -43,16 +43,23 @@ const waitMs = 600;
 const idleTimesMs = [0, 20_000, 20_000, 310_000];
 const rawCodec: RpcCodec<Buffer> = { encode: (bytes) => [bytes], decode: (bytes) => bytes };
 
-export async function fuzzApi(seed: number): Promise<ApiFuzzReport> {
+/** Half of the requests are writes, and the others are drawn from `methods`. */
+export async function fuzzApi(
+  seed: number,
+  methods: readonly Method[] = publicMethods,
+): Promise<ApiFuzzReport> {
   const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'broker'] as const;
-  const { world, cluster, client } = await startCluster(roles, 2_000);
+  const tiering = { tickMs: 1_000, orphanGraceMs: 60_000 };
+  const { world, cluster, client } = await startCluster(roles, 2_000, { tiering });
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 600_000);
   const report = { succeeded: new Set<string>(), violations: [] as string[] };
   try {
     await run(prepare(client));
     const claims = await run(claim(client));
     const all = Array.from({ length: callers }, (_, at) => seededRandom(seed * callers + at));
-    await run(Promise.all(all.map((random) => runCaller(cluster, claims, random, report))));
+    await run(
+      Promise.all(all.map((random) => runCaller(cluster, { claims, methods }, random, report))),
+    );
     await run(client.admin.alterTopic(restoringTopic, { 'guard.lock': undefined }));
     await run(client.close());
     await world.time.advance(oneOf(seededRandom(seed), idleTimesMs));
@@ -105,7 +112,7 @@ async function claim(client: Client): Promise<Claims> {
 
 async function runCaller(
   cluster: SimCluster,
-  claims: Claims,
+  { claims, methods }: { readonly claims: Claims; readonly methods: readonly Method[] },
   random: FuzzRandom,
   report: { readonly succeeded: Set<string>; readonly violations: string[] },
 ): Promise<void> {
@@ -114,7 +121,7 @@ async function runCaller(
   for (let left = callsEach; left > 0; left--) {
     if (random.below(200) === 0) await restartRandomNode(cluster, random);
     const isWrite = random.below(2) === 0;
-    const { kind, path } = oneOf(random, isWrite ? writes : publicMethods);
+    const { kind, path } = oneOf(random, isWrite ? writes : methods);
     const override = plausibleValues(cluster.image, claims, random);
     const count = kind === 'unary' ? 1 : 1 + random.below(5);
     const messages = several(count, () =>
