@@ -77,5 +77,6 @@ export function withFormatCheck(store: ObjectStore): ObjectStore {
     list: store.list.bind(store),
     folders: store.folders.bind(store),
     close: store.close.bind(store),
+    settled: store.settled.bind(store),
   };
 }

@@ -138,6 +138,7 @@ function withRetries(store: ObjectStore, context: CommandContext): ObjectStore {
     folders: (folder) => retry(() => store.folders(folder)),
     remove: store.remove.bind(store),
     close: store.close.bind(store),
+    settled: store.settled.bind(store),
   };
 }
 

@@ -346,7 +346,7 @@ class NodeLifecycle {
     await this.#endpoint?.close();
     await this.#stores?.meta.close();
     await this.#stores?.index.close();
-    await this.#runtime.objectStore?.settled?.();
+    await this.#runtime.objectStore?.settled();
     await this.#directory?.release();
   }
 }

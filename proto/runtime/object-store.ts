@@ -31,7 +31,7 @@ export interface ObjectStore {
   /** Cancels the operations in flight, where possible, and releases connections. */
   close(): void;
   /** After `close`, resolves once the store has no local file open. */
-  settled?(): Promise<unknown>;
+  settled(): Promise<unknown>;
 }
 
 export interface GetOptions {

@@ -78,6 +78,10 @@ export class S3Store implements ObjectStore {
     return [...names].sort();
   }
 
+  settled(): Promise<void> {
+    return Promise.resolve();
+  }
+
   close(): void {
     this.#client.close();
   }

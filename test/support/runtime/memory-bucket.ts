@@ -77,6 +77,7 @@ export class MemoryBucket {
           ),
         ];
       },
+      settled: () => Promise.resolve(),
       close: () => undefined,
     };
   }
