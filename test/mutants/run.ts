@@ -14,6 +14,7 @@ const usage = `Patches one bug at a time into the product and checks that a test
   npm run mutants -- raft/ watermark   only mutants whose name contains one of these
   npm run mutants -- --list            describe the mutants without running them
   npm run mutants -- --search          find and record seeds for mutants that survive
+  npm run mutants -- --one-in 5        only every fifth mutant
   npm run mutants -- --batch 2         only the second batch of ${batchSize} mutants
 
 Options for --search:
@@ -28,6 +29,7 @@ const { values, positionals: filters } = parseToolOptions(usage, {
   options: {
     list: { type: 'boolean', default: false },
     search: { type: 'boolean', default: false },
+    'one-in': { type: 'string', default: '1' },
     batch: { type: 'string' },
     in: { type: 'string' },
     from: { type: 'string', default: '1' },
@@ -38,9 +40,12 @@ const { values, positionals: filters } = parseToolOptions(usage, {
 await main();
 
 async function main(): Promise<void> {
-  const selected = mutants.filter(
-    ({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)),
-  );
+  const oneIn = Number(values['one-in']);
+  if (!Number.isInteger(oneIn) || oneIn < 1)
+    throw new Error(`--one-in must be a positive integer, not "${values['one-in']}"`);
+  const selected = mutants
+    .filter(({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)))
+    .filter((_, index) => index % oneIn === 0);
   if (selected.length === 0)
     throw new Error(`no mutant matches "${filters.join(' ')}". Run "npm run mutants -- --list".`);
   if (values.list) {
