@@ -5,6 +5,7 @@
 import type { Bench, BenchContext, Goal, Parity } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { waitForQuietMachine } from '../harness/page-cache.ts';
+import { HeapProbe } from '../harness/request-costs.ts';
 import { Rounds } from '../harness/rounds.ts';
 import { driverNote, driverValueBytes } from '../load/driver.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
@@ -12,12 +13,20 @@ import { driverProgram, kafkaVersion, natsVersion, requireInstalled } from '../p
 import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cluster.ts';
 import { presentComparison } from './presentation.ts';
 import { type Flush, partitionCount, System } from './system.ts';
+import {
+  isWorkload,
+  type WorkloadName,
+  workloadNames,
+  workloadNotes,
+  workloads,
+} from './workloads.ts';
 
 /**
- * Each row is a method of `Comparison`. The many small requests of `transactions` warm up the code
- * that later rows use. A restarted node is cold, so `failover` comes last.
+ * Each row is a workload or a method of `Comparison`. The many small requests of the first rows warm up
+ * the code that later rows use. A restarted node is cold, so `failover` comes last.
  */
 const rows = [
+  ...workloadNames,
   'transactions',
   'throughput',
   'flushed',
@@ -28,17 +37,36 @@ const rows = [
 ] as const;
 type Row = (typeof rows)[number];
 
+/** The figures of each workload that are divided by Kafka's, with the goal for that ratio. */
+const workloadGoals: Record<WorkloadName, Record<string, Goal['goal']>> = {
+  awaited: { per_s: { atLeast: 2 } },
+  awaited_flushed: { per_s: { atLeast: 1.5 } },
+  keyed: { per_s: { atLeast: 1.5 }, read_per_s: { atLeast: 1 } },
+  lz4: { per_s: { atLeast: 1.5 } },
+  zstd: { per_s: { atLeast: 1.5 } },
+  quiet: { p50_ms: { atMost: 1 }, p99_ms: { atMost: 1 } },
+  busy: { p50_ms: { atMost: 1 }, p99_ms: { atMost: 1 } },
+};
+
 const goals: ReadonlyArray<Goal & { readonly row: Row }> = [
+  ...workloadNames.flatMap((row) =>
+    Object.entries(workloadGoals[row]).map(([figure, goal]) => ({
+      row,
+      key: `${row}_${figure}_vs_kafka`,
+      goal,
+      meaning: `${figure.endsWith('per_s') ? 'records per second' : 'time from producer to consumer'} ÷ Kafka`,
+    })),
+  ),
   {
     row: 'throughput',
     key: 'same_client_produce_vs_kafka',
-    goal: { atLeast: 1.25 },
+    goal: { atLeast: 1.5 },
     meaning: 'write throughput ÷ Kafka, both with franz-go',
   },
   {
     row: 'throughput',
     key: 'same_client_consume_vs_kafka',
-    goal: { atLeast: 0.8 },
+    goal: { atLeast: 1 },
     meaning: 'read throughput ÷ Kafka, both with franz-go',
   },
   {
@@ -89,6 +117,8 @@ const parity: Parity = {
   clusters:
     'three nodes each, three replicas, on one machine with the client; idle clusters keep running',
   records: `1,024 random bytes, no key, ${partitionCount} partitions, a new topic per round`,
+  node_flags: 'none, apart from the probe that reads the heap statistics of the nodes',
+  ...workloadNotes,
   same_client: driverNote,
   own_client: 'sendBatch with 32 MiB in flight; a group consumer that iterates over records',
   kafka: [kafkaVersion, jvmFlags.join(' '), ...kafkaSettings],
@@ -119,16 +149,23 @@ export const compareBench: Bench = {
     context.progress('starting Kafka');
     await using kafka = await startKafka(await context.freshDirectory('kafka'));
     context.progress('starting Highwater');
+    const probe = new HeapProbe();
     await using ours = await LoadCluster.start(
       await context.freshDirectory('highwater'),
       context.invalid,
+      { ...probe.options, clientFlags: [] },
     );
     const rounds = new Rounds(context);
-    const comparison = new Comparison(context, rounds, ours, new System('kafka', kafka));
+    const systems = {
+      ours: new System('highwater', probe.attach(ours.cluster)),
+      kafka: new System('kafka', kafka),
+    };
+    await systems.ours.createResidentTopic();
+    const comparison = new Comparison(context, rounds, ours, systems);
     for (const row of rows.filter((name) => context.rows.includes(name))) {
       context.progress(`row ${row}`);
-      await comparison[row]().catch((error: unknown) =>
-        context.invalid(`${row}: ${String(error)}`),
+      await (isWorkload(row) ? comparison.workload(row) : comparison[row]()).catch(
+        (error: unknown) => context.invalid(`${row}: ${String(error)}`),
       );
     }
     const unselected = goals.filter(({ row }) => !context.rows.includes(row));
@@ -154,16 +191,39 @@ class Comparison {
   readonly #seconds: number;
   #isWarm = false;
 
-  constructor(context: BenchContext, rounds: Rounds, load: LoadCluster, kafka: System) {
+  constructor(
+    context: BenchContext,
+    rounds: Rounds,
+    load: LoadCluster,
+    { ours, kafka }: Record<'ours' | 'kafka', System>,
+  ) {
     this.#context = context;
     this.#rounds = rounds;
     this.#load = load;
-    this.#ours = new System('highwater', load.cluster);
+    this.#ours = ours;
     this.#kafka = kafka;
     this.#roundCount = context.isQuick ? 3 : 7;
     this.#records = Math.ceil(1_000_000 * context.scale);
     this.#shortRoundRecords = Math.ceil(this.#records / (context.isQuick ? 4 : 1));
     this.#seconds = (context.isQuick ? 6 : 20) * context.scale;
+  }
+
+  async workload(name: WorkloadName): Promise<void> {
+    const rounds = this.#rounds;
+    const [ourKey, kafkaKey] = [`same_client_${name}`, `kafka_${name}`];
+    const ours = { [ourKey]: () => this.#ours.run(workloads[name], this.#seconds) };
+    const kafka = { [kafkaKey]: () => this.#kafka.run(workloads[name], this.#seconds) };
+    // Kafka's rate of small requests rises so slowly that rounds agree long before it is warm.
+    if (name === 'awaited')
+      await rounds.warmUp(1, {
+        same_client_long_load: () => this.#ours.run(workloads.awaited, 3 * this.#seconds),
+        kafka_long_load: () => this.#kafka.run(workloads.awaited, 25 * this.#seconds),
+      });
+    await rounds.warmUpUntilStable('cpu_us_per_record', kafka);
+    await rounds.warmUp(2, ours);
+    await rounds.measure(this.#roundCount, { ...ours, ...kafka });
+    for (const figure of Object.keys(workloadGoals[name]))
+      rounds.addRatio(`${name}_${figure}_vs_kafka`, `${ourKey}_${figure}`, `${kafkaKey}_${figure}`);
   }
 
   async throughput(): Promise<void> {
@@ -277,7 +337,10 @@ class Comparison {
     await using cluster = await startNats(await this.#context.freshDirectory('nats'));
     const nats = new System('nats', cluster);
     const records = this.#shortRoundRecords;
-    await this.#rounds.measure(this.#roundCount, { nats: () => nats.throughput(records, 'os') });
+    await this.#rounds.measure(this.#roundCount, {
+      nats: () => nats.throughput(records, 'os'),
+      nats_awaited: () => nats.run(workloads.awaited, this.#seconds),
+    });
   }
 
   async failover(): Promise<void> {

@@ -13,6 +13,7 @@ const systems = [
 ];
 
 const charted = {
+  awaited_per_s: 'Awaited writes (records/s)',
   produce_MB_per_s: 'Write (MB/s)',
   flushed_produce_MB_per_s: 'Write, flushed before the ack (MB/s)',
   consume_MB_per_s: 'Read (MB/s)',
@@ -20,6 +21,16 @@ const charted = {
 
 const tabulated = {
   ...charted,
+  awaited_flushed_per_s: 'Awaited writes, flushed before the ack (records/s)',
+  keyed_per_s: 'Keyed write (records/s)',
+  keyed_read_per_s: 'Keyed read (records/s)',
+  lz4_per_s: 'Write with lz4 (records/s)',
+  zstd_per_s: 'Write with zstd (records/s)',
+  quiet_p50_ms: 'Producer to consumer when quiet, median (ms)',
+  quiet_p99_ms: 'Producer to consumer when quiet, p99 (ms)',
+  busy_p50_ms: 'Producer to consumer when busy, median (ms)',
+  busy_p99_ms: 'Producer to consumer when busy, p99 (ms)',
+  awaited_cpu_us_per_record: 'Broker CPU per awaited write (µs)',
   produce_cpu_s_per_GB_nodes: 'Broker CPU to write (s/GB)',
   consume_cpu_s_per_GB_nodes: 'Broker CPU to read (s/GB)',
   latency_p50_ms: 'Write latency at half load, median (ms)',
@@ -29,13 +40,14 @@ const tabulated = {
   kill_gap_ms: 'Write stall when the leader is killed (ms)',
 };
 
-function listKafkaWins(figures: Figures): string[] {
-  return Object.entries(tabulated).flatMap(([figure, title]) => {
-    const [ours, kafka] = [figures[`same_client_${figure}`], figures[`kafka_${figure}`]];
-    if (ours === undefined || kafka === undefined) return [];
+function listWins(peerName: 'kafka' | 'nats', figures: Figures): string {
+  const wins = Object.entries(tabulated).flatMap(([figure, title]) => {
+    const [ours, peer] = [figures[`same_client_${figure}`], figures[`${peerName}_${figure}`]];
+    if (ours === undefined || peer === undefined) return [];
     const isRate = figure.endsWith('per_s');
-    return (isRate ? kafka > ours : kafka < ours) ? [`*${title.replace(/ \(.*/, '')}*`] : [];
+    return (isRate ? peer > ours : peer < ours) ? [`*${title.replace(/ \(.*/, '')}*`] : [];
   });
+  return wins.join('; ') || 'no row of this run';
 }
 
 /** Leaves out whatever was not measured. */
@@ -55,11 +67,11 @@ export function presentComparison({ figures, samples }: BenchOutcome): Presentat
   const times = (key: string): string => `${figures[key]?.toFixed(2)}×`;
   return {
     headline: [
-      `Highwater **writes at ${times('same_client_produce_vs_kafka')} and reads at ${times('same_client_consume_vs_kafka')}** the speed of`,
+      `Highwater **serves awaited writes at ${times('awaited_per_s_vs_kafka')}, bulk writes at ${times('same_client_produce_vs_kafka')} and reads at ${times('same_client_consume_vs_kafka')}** the speed of`,
       `a warm Apache Kafka ${kafkaVersion}, when both use the same Kafka client. With its own Node client, it writes at`,
       `${times('os_1KB_vs_kafka_best')} and reads at ${times('consume_1KB_vs_kafka')}.`,
     ].join('\n'),
-    summary: `**Where Kafka wins** with the same client: ${listKafkaWins(figures).join('; ') || 'no row of this run'}.`,
+    summary: `**Where Kafka wins** with the same client: ${listWins('kafka', figures)}.\n\n**Where NATS wins:** ${listWins('nats', figures)}.`,
     charts: measured(charted).map(([figure, title]) => ({
       kind: 'bars',
       title,

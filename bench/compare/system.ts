@@ -3,7 +3,14 @@ import { until } from '../../broker/testing/cluster-view.ts';
 import type { Figures } from '../harness/figures.ts';
 import { diskMegabytes } from '../harness/machine.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
-import { type DriverResult, type DriverTopic, drive, driverValueBytes } from '../load/driver.ts';
+import { type MeasuredCluster, measureCosts } from '../harness/request-costs.ts';
+import {
+  type DriverOptions,
+  type DriverResult,
+  type DriverTopic,
+  drive,
+  driverValueBytes,
+} from '../load/driver.ts';
 import { checkTally, measureWriteAndRead } from '../load/load-cluster.ts';
 
 export type Flush = 'os' | 'ack';
@@ -16,7 +23,18 @@ interface SystemNode {
   kill(signal: 'SIGKILL'): Promise<unknown>;
 }
 
-interface Cluster {
+/** A timed load on a topic of its own. */
+export interface Workload {
+  readonly command: 'produce' | 'await' | 'deliver';
+  readonly partitions: number;
+  readonly options: DriverOptions;
+  /** Defaults to `os`. */
+  readonly flush?: Flush;
+  /** Also times reading the records back, in figures that start with `read_`. */
+  readonly measuresRead?: boolean;
+}
+
+interface Cluster extends MeasuredCluster {
   readonly brokers: readonly string[];
   /** In the order of their IDs, which start at 1. */
   readonly nodes: readonly SystemNode[];
@@ -49,7 +67,7 @@ export class System {
 
   /** Writes `records` as fast as possible, and then reads them. A `batchBytes` of 0 is the client's default. */
   throughput(records: number, flush: Flush, batchBytes = 0): Promise<Figures> {
-    const limit = { 'batch-bytes': batchBytes };
+    const limit = { 'batch-bytes': batchBytes, 'fetch-bytes': batchBytes };
     const toTransfer = (result: DriverResult) => ({ ...result, tally: result });
     return this.#withTopic(partitionCount, flush, (topic) =>
       measureWriteAndRead(this.#cluster.nodes, driverValueBytes, {
@@ -59,13 +77,38 @@ export class System {
     );
   }
 
+  run(workload: Workload, seconds: number): Promise<Figures> {
+    const { command, partitions, options, flush = 'os' } = workload;
+    return this.#withTopic(partitions, flush, async (topic) => {
+      const { result, costs } = await measureCosts(this.#cluster, () =>
+        drive(command, topic, { ...options, seconds }),
+      );
+      checkTally(result, await drive('consume', topic));
+      const latency = command !== 'produce' && { p50_ms: result.p50Ms, p99_ms: result.p99Ms };
+      const read = workload.measuresRead === true && (await this.#measureRead(topic));
+      return { per_s: result.records / result.seconds, ...latency, ...costs, ...read };
+    });
+  }
+
+  /** Adds a topic that stays. V8 discards optimized code when a node's only topic is deleted. */
+  async createResidentTopic(): Promise<void> {
+    await this.#createTopic(3, 'os');
+  }
+
   /** Measures the time to acknowledgement at a fixed rate. */
   latency(megabytesPerSecond: number, seconds: number): Promise<Figures> {
     const rate = (megabytesPerSecond * 1e6) / driverValueBytes;
     return this.#withTopic(partitionCount, 'os', async (topic) => {
-      const written = await drive('produce', topic, { rate, seconds });
+      const { result: written, costs } = await measureCosts(this.#cluster, () =>
+        drive('produce', topic, { rate, seconds }),
+      );
       checkTally(written, await drive('consume', topic));
-      return { MB_per_s: written.megabytesPerSecond, p50_ms: written.p50Ms, p99_ms: written.p99Ms };
+      return {
+        MB_per_s: written.megabytesPerSecond,
+        p50_ms: written.p50Ms,
+        p99_ms: written.p99Ms,
+        ...costs,
+      };
     });
   }
 
@@ -109,6 +152,13 @@ export class System {
       checkTally(written, await drive('consume', topic));
       return { gap_ms: written.maxGapMs };
     });
+  }
+
+  async #measureRead(topic: DriverTopic): Promise<Figures> {
+    await finishWriteback();
+    const { result, costs } = await measureCosts(this.#cluster, () => drive('consume', topic));
+    const figures = Object.entries({ per_s: result.records / result.seconds, ...costs });
+    return Object.fromEntries(figures.map(([name, value]) => [`read_${name}`, value]));
   }
 
   /** Runs a round on a new topic, then waits until its files no longer burden the next round. */

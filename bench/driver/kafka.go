@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -26,11 +27,12 @@ func connect(options ...kgo.Opt) *kgo.Client {
 	options = append(options,
 		kgo.SeedBrokers(strings.Split(*brokers, ",")...),
 		kgo.DefaultProduceTopic(*topic),
+		kgo.WithHooks(requestCounter{}),
 	)
 	if !*useDefaults {
 		options = append(options,
-			kgo.ProducerLinger(5*time.Millisecond),
-			kgo.ProducerBatchCompression(kgo.NoCompression()),
+			kgo.ProducerLinger(time.Duration(*lingerMs)*time.Millisecond),
+			kgo.ProducerBatchCompression(codec()),
 			kgo.MaxBufferedBytes(32<<20),
 			kgo.MaxBufferedRecords(1<<20),
 			// With the default delays, a round would measure the client's sleep before a retry.
@@ -39,9 +41,47 @@ func connect(options ...kgo.Opt) *kgo.Client {
 		)
 	}
 	if limit := int32(*batchBytes); limit > 0 {
-		options = append(options, kgo.ProducerBatchMaxBytes(limit), kgo.FetchMaxPartitionBytes(limit))
+		options = append(options, kgo.ProducerBatchMaxBytes(limit))
+	}
+	if limit := int32(*fetchBytes); limit > 0 {
+		options = append(options, kgo.FetchMaxPartitionBytes(limit))
 	}
 	return must(kgo.NewClient(options...))
+}
+
+func codec() kgo.CompressionCodec {
+	found, isKnown := map[string]kgo.CompressionCodec{
+		"none": kgo.NoCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+	}[*compression]
+	if !isKnown {
+		check(fmt.Errorf("unknown compression %q; expected none, lz4 or zstd", *compression))
+	}
+	return found
+}
+
+// A requestCounter counts the Produce and Fetch requests of a client.
+type requestCounter struct{}
+
+func (requestCounter) OnBrokerE2E(_ kgo.BrokerMetadata, apiKey int16, _ kgo.BrokerE2E) {
+	const produceKey, fetchKey = 0, 1
+	if apiKey == produceKey || apiKey == fetchKey {
+		requests.Add(1)
+	}
+}
+
+func newRecord(ring valueRing, index int) *kgo.Record {
+	record := &kgo.Record{Value: ring.at(index)}
+	if *keyed {
+		record.Key = record.Value[*valueBytes-8:]
+	}
+	return record
+}
+
+// connectProducer loads the metadata and a producer ID before the clock starts.
+func connectProducer(ctx context.Context) *kgo.Client {
+	client := connect()
+	check(client.ProduceSync(ctx, &kgo.Record{}).FirstErr())
+	return client
 }
 
 // createTopic also writes an empty record to each partition, so that replication is running before
@@ -91,21 +131,56 @@ func deleteTopic(ctx context.Context) result {
 }
 
 func produce(ctx context.Context) result {
-	client, ring := connect(), newValueRing()
-	// Load the metadata and a producer ID before the clock starts.
-	check(client.ProduceSync(ctx, &kgo.Record{}).FirstErr())
+	client, ring := connectProducer(ctx), newValueRing()
 	meter, start := startMeter(), time.Now()
 	for index := 0; ; index++ {
 		due := waitUntilDue(start, index)
 		if !hasMore(index, due.Sub(start)) {
 			break
 		}
-		client.Produce(ctx, &kgo.Record{Value: ring.at(index)}, func(record *kgo.Record, err error) {
+		client.Produce(ctx, newRecord(ring, index), func(record *kgo.Record, err error) {
 			check(err)
 			meter.acknowledge(record.Value, due)
 		})
 	}
 	check(client.Flush(ctx))
+	return meter.result()
+}
+
+func await(ctx context.Context) result {
+	ring := newValueRing()
+	return awaitEach(ring, func() func(int) {
+		client := connectProducer(ctx)
+		return func(index int) { check(client.ProduceSync(ctx, newRecord(ring, index)).FirstErr()) }
+	})
+}
+
+// deliver counts the records that its consumer receives. A header says when each was due.
+func deliver(ctx context.Context) result {
+	producer, ring := connectProducer(ctx), newValueRing()
+	consumer := connect(kgo.ConsumeTopics(*topic))
+	check(consumer.PollFetches(ctx).Err())
+	meter, start, count := startMeter(), time.Now(), int(*rate**seconds)
+	go func() {
+		for index := range count {
+			due := binary.BigEndian.AppendUint64(nil, uint64(waitUntilDue(start, index).Sub(start)))
+			record := newRecord(ring, index)
+			record.Headers = []kgo.RecordHeader{{Key: "due", Value: due}}
+			producer.Produce(ctx, record, func(_ *kgo.Record, err error) { check(err) })
+		}
+	}()
+	for received := 0; received < count; {
+		fetches := consumer.PollFetches(ctx)
+		check(fetches.Err())
+		fetches.EachRecord(func(record *kgo.Record) {
+			if len(record.Value) > 0 {
+				due := time.Duration(binary.BigEndian.Uint64(record.Headers[0].Value))
+				meter.acknowledge(record.Value, start.Add(due))
+				received++
+			}
+		})
+	}
+	check(producer.Flush(ctx))
 	return meter.result()
 }
 

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"runtime/debug"
+	"sync"
 	"time"
 )
 
@@ -16,12 +17,14 @@ const usage = `usage: driver <command> [options]
 
   create    Create a topic with three replicas, and wait until it accepts writes.
   produce   Write random records with acks=all.
+  await     Write one record at a time from each client, and wait for its acknowledgement.
+  deliver   Produce at a fixed rate, and time each record until a consumer has it.
   transact  Commit transactions of 10 records, one after another.
   consume   Read the whole topic. "records" and "sum" must equal the producer's.
   share     Read and acknowledge the whole topic in a new share group.
   delete    Delete the topic.
 
-nats-create, nats-produce, nats-consume and nats-delete use one JetStream stream per partition.
+With the prefix "nats-", create, produce, await, consume and delete use a JetStream stream per partition.
 
 `
 
@@ -33,8 +36,14 @@ var (
 	records     = flag.Int("records", 1_000_000, "produce, transact: records to write")
 	seconds     = flag.Float64("seconds", 0, "produce, transact: write for this long, ignoring -records")
 	rate        = flag.Float64("rate", 0, "produce: records per second, open loop (default: unlimited)")
-	clients     = flag.Int("clients", 1, "transact, share: number of concurrent clients")
-	batchBytes  = flag.Int("batch-bytes", 0, "produce, consume: limit per batch, and per partition in a fetch")
+	clients     = flag.Int("clients", 1, "await, transact, share: number of concurrent clients")
+	batchBytes  = flag.Int("batch-bytes", 0, "produce: limit per batch")
+	fetchBytes  = flag.Int("fetch-bytes", 0, "consume: limit per partition in a fetch")
+	valueBytes  = flag.Int("value-bytes", 1024, "size of each value")
+	useJSON     = flag.Bool("json", false, "write compressible JSON instead of random bytes")
+	keyed       = flag.Bool("keyed", false, "give records keys, which spread them over the partitions")
+	compression = flag.String("compression", "none", "none, lz4 or zstd")
+	lingerMs    = flag.Int("linger-ms", 5, "how long a producer waits to fill a batch")
 	useDefaults = flag.Bool("defaults", false, "leave all of franz-go's settings at their defaults")
 	follow      = flag.Bool("follow", false, "consume: read new records until interrupted, then finish the topic")
 	committed   = flag.Bool("committed", false, "consume: use read_committed")
@@ -44,6 +53,9 @@ var (
 var commands = map[string]func(context.Context) result{
 	"create":       createTopic,
 	"produce":      produce,
+	"await":        await,
+	"deliver":      deliver,
+	"nats-await":   publishAndAwait,
 	"transact":     transact,
 	"consume":      consume,
 	"share":        share,
@@ -94,6 +106,28 @@ func retry(step func() error) {
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
+}
+
+// awaitEach runs concurrent clients that each write one record at a time. `connect` returns a
+// client's function that writes a record of the ring and waits for its acknowledgement.
+func awaitEach(ring valueRing, connect func() func(index int)) result {
+	writers := make([]func(int), *clients)
+	for at := range writers {
+		writers[at] = connect()
+	}
+	var running sync.WaitGroup
+	meter, start := startMeter(), time.Now()
+	for first, write := range writers {
+		running.Go(func() {
+			for index := first; hasMore(index, time.Since(start)); index += len(writers) {
+				began := time.Now()
+				write(index)
+				meter.acknowledge(ring.at(index), began)
+			}
+		})
+	}
+	running.Wait()
+	return meter.result()
 }
 
 // hasMore reports whether a producer should write record `index`, due `elapsed` after its start.

@@ -3,31 +3,50 @@ package main
 import (
 	"crypto/rand"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
 
 const (
-	valueBytes = 1024
 	// A prime, so that the ring does not align with batch sizes or partition counts.
 	ringSize = 9973
 	// Gives latencies a resolution of about 1%.
 	bucketsPerDoubling = 64
 )
 
-// A valueRing supplies incompressible values without generating them during the measurement.
+// A valueRing supplies values without generating them during the measurement.
 type valueRing []byte
 
 func newValueRing() valueRing {
-	ring := make(valueRing, ringSize*valueBytes)
+	ring := make(valueRing, ringSize**valueBytes)
 	must(rand.Read(ring))
+	if *useJSON {
+		for index := range ringSize {
+			fillWithJSON(ring.at(index))
+		}
+	}
 	return ring
 }
 
+// fillWithJSON overwrites random bytes with order lines, except for the last ones, which identify the value.
+func fillWithJSON(value []byte) {
+	var text []byte
+	for at := 0; len(text) < len(value); at += 6 {
+		text = fmt.Appendf(text, `{"product":"sku-%x","quantity":%d,"price":%d.99,"currency":"EUR","status":"ordered"},`,
+			value[at:at+4], value[at+4]%10, value[at+5])
+	}
+	copy(value[:len(value)-8], text)
+}
+
+// requests counts the requests that write or read records.
+var requests atomic.Int64
+
 func (ring valueRing) at(index int) []byte {
-	return ring[index%ringSize*valueBytes:][:valueBytes]
+	return ring[index%ringSize**valueBytes:][:*valueBytes]
 }
 
 // fingerprint identifies a value by its ends. The sum over a topic reveals lost and duplicated
@@ -39,6 +58,7 @@ func fingerprint(value []byte) uint16 {
 type result struct {
 	IsTick             bool    `json:"isTick,omitempty"`
 	Records            int     `json:"records"`
+	Requests           int64   `json:"requests"`
 	Sum                uint64  `json:"sum"`
 	Seconds            float64 `json:"seconds"`
 	MegabytesPerSecond float64 `json:"megabytesPerSecond"`
@@ -82,9 +102,10 @@ func (w *window) result() result {
 	elapsed := time.Since(w.start).Seconds()
 	return result{
 		Records:            w.records,
+		Requests:           requests.Load(),
 		Sum:                w.sum,
 		Seconds:            elapsed,
-		MegabytesPerSecond: float64(w.records) * valueBytes / 1e6 / elapsed,
+		MegabytesPerSecond: float64(w.records**valueBytes) / 1e6 / elapsed,
 		CPUSeconds:         cpuSeconds() - w.startCPU,
 		P50Ms:              w.percentileMs(0.5),
 		P99Ms:              w.percentileMs(0.99),

@@ -71,6 +71,18 @@ func publish(context.Context) result {
 	return meter.result()
 }
 
+func publishAndAwait(ctx context.Context) result {
+	ring, names := newValueRing(), streamNames()
+	return awaitEach(ring, func() func(int) {
+		client := connectNats()
+		return func(index int) {
+			value := ring.at(index)
+			must(client.Publish(ctx, names[int(fingerprint(value))%len(names)], value))
+			requests.Add(1)
+		}
+	})
+}
+
 // readStreams uses ordered consumers, which send no acknowledgements.
 func readStreams(ctx context.Context) result {
 	client, meter := connectNats(), sync.OnceValue(startMeter)

@@ -36,6 +36,12 @@ export function cpuSecondsOf(pid: number): number {
   return (Number(fields[userField]) + Number(fields[systemField])) / ticksPerSecond;
 }
 
+/** The system calls with which a process has read or written files and sockets since its start. */
+export function ioCallsOf(pid: number): number {
+  const [, reads, writes] = /^syscr: (\d+)\nsyscw: (\d+)$/m.exec(readProc(`${pid}/io`)) ?? [];
+  return Number(reads) + Number(writes);
+}
+
 /** Anonymous resident memory in MB, which excludes file-backed and shared pages. */
 export function rssAnonMegabytes(pid: number): number {
   const status = readProc(`${pid}/status`);

@@ -39,8 +39,8 @@ export function makeReport(
     bench: bench.name,
     figures: mapValues(Object.fromEntries(figures), rounded),
     parity: {
-      ...outcome.parity,
       node_flags: `all Node worker processes: ${workerFlags.join(' ')}`,
+      ...outcome.parity,
       ...(skippedLines.length > 0 && { skipped: skippedLines }),
     },
     samples: mapValues(outcome.samples, (values) => values.map(rounded)),

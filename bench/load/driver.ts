@@ -15,6 +15,7 @@ const graceSeconds = 180;
 /** A line of the driver's output. See `result` in `meter.go`. */
 export interface DriverResult extends Tally {
   readonly isTick?: boolean;
+  readonly requests: number;
   readonly seconds: number;
   readonly megabytesPerSecond: number;
   readonly cpuSeconds: number;
@@ -25,13 +26,19 @@ export interface DriverResult extends Tally {
 }
 
 /** The driver's flags, which it describes when run without arguments. */
-interface DriverOptions {
+export interface DriverOptions {
   readonly config?: string;
   readonly records?: number;
   readonly seconds?: number;
   readonly rate?: number;
   readonly clients?: number;
   readonly 'batch-bytes'?: number;
+  readonly 'fetch-bytes'?: number;
+  readonly 'value-bytes'?: number;
+  readonly 'linger-ms'?: number;
+  readonly keyed?: boolean;
+  readonly json?: boolean;
+  readonly compression?: 'lz4' | 'zstd';
   readonly defaults?: boolean;
   readonly committed?: boolean;
   /** Makes `consume` follow the topic until this aborts. */
@@ -49,7 +56,7 @@ export interface DriverTopic {
 
 /** Runs a command on a topic. Rejects if the driver reports any error, or hangs. */
 export async function drive(
-  command: 'create' | 'produce' | 'transact' | 'consume' | 'share' | 'delete',
+  command: 'create' | 'produce' | 'await' | 'deliver' | 'transact' | 'consume' | 'share' | 'delete',
   { protocol, ...topic }: DriverTopic,
   { followUntil, onTick, ...options }: DriverOptions = {},
 ): Promise<DriverResult> {

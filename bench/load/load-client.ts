@@ -37,8 +37,8 @@ export class LoadClient implements AsyncDisposable {
   readonly #generator: LoadGenerator;
   #preparedTopic: string | undefined;
 
-  constructor(brokers: readonly string[]) {
-    this.#generator = new LoadGenerator({ protocol: 'grpc', options: { brokers } }, workerFlags);
+  constructor(brokers: readonly string[], flags: readonly string[] = workerFlags) {
+    this.#generator = new LoadGenerator({ protocol: 'grpc', options: { brokers } }, flags);
   }
 
   /** Further loads on the same topic reuse the first one's producer. Rejects if a send fails. */

@@ -4,10 +4,13 @@
  */
 import { join } from 'node:path';
 import { until } from '../../broker/testing/cluster-view.ts';
+import {
+  ProcessCluster,
+  type ProcessClusterOptions,
+} from '../../broker/testing/process-cluster.ts';
 import { addTallies, type Tally, tallyMismatch } from '../../client/cli/load/records.ts';
 import type { WriteResult } from '../../client/cli/load/write-load.ts';
 import { type Client, connect, type TopicSpec } from '../../client/index.ts';
-import { ProcessCluster } from '../../test/support/process-cluster.ts';
 import type { BenchContext } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
@@ -36,6 +39,12 @@ export interface TopicShape {
   readonly warmBytes?: number;
 }
 
+interface LoadClusterOptions
+  extends Pick<ProcessClusterOptions, 'settings' | 'environment' | 'onMessage'> {
+  /** Node's options for the producer and the consumer. Defaults to `workerFlags`. */
+  readonly clientFlags?: readonly string[];
+}
+
 export class LoadCluster implements AsyncDisposable {
   readonly cluster: ProcessCluster;
   readonly client: Client;
@@ -44,21 +53,31 @@ export class LoadCluster implements AsyncDisposable {
   readonly #invalid: (reason: string) => void;
   #topics = 0;
 
-  private constructor(cluster: ProcessCluster, client: Client, invalid: (reason: string) => void) {
+  private constructor(
+    cluster: ProcessCluster,
+    client: Client,
+    invalid: (reason: string) => void,
+    clientFlags: readonly string[] | undefined,
+  ) {
     this.cluster = cluster;
     this.client = client;
     this.#invalid = invalid;
-    this.producer = new LoadClient(cluster.brokers);
-    this.consumer = new LoadClient(cluster.brokers);
+    this.producer = new LoadClient(cluster.brokers, clientFlags);
+    this.consumer = new LoadClient(cluster.brokers, clientFlags);
   }
 
   static async start(
     directory: string,
     invalid: (reason: string) => void,
-    settings: Readonly<Record<string, string>> = {},
+    { clientFlags, ...options }: LoadClusterOptions = {},
   ): Promise<LoadCluster> {
-    const cluster = await ProcessCluster.start({ nodes: 3, directory, settings });
-    return new LoadCluster(cluster, await connect({ brokers: cluster.brokers }), invalid);
+    const cluster = await ProcessCluster.start({ nodes: 3, directory, ...options });
+    return new LoadCluster(
+      cluster,
+      await connect({ brokers: cluster.brokers }),
+      invalid,
+      clientFlags,
+    );
   }
 
   /**

@@ -49,7 +49,7 @@ export const tieredBench: Bench = {
     await using ours = await LoadCluster.start(
       await context.freshDirectory('cluster'),
       context.invalid,
-      settings,
+      { settings },
     );
     const store = server.open('bench');
     const count = Math.floor(((context.isQuick ? 200e6 : 400e6) * context.scale) / valueBytes);

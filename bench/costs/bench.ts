@@ -1,0 +1,66 @@
+/** Measures what requests cost the brokers, beside another build of Highwater if one is named. */
+import { readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
+import { System } from '../compare/system.ts';
+import { isWorkload, workloadNames, workloadNotes, workloads } from '../compare/workloads.ts';
+import type { Bench, BenchContext } from '../harness/bench.ts';
+import { HeapProbe } from '../harness/request-costs.ts';
+import { Rounds } from '../harness/rounds.ts';
+import { driverNote } from '../load/driver.ts';
+import { driverProgram, requireInstalled } from '../peers/locations.ts';
+
+/** Like BENCH_PEERS, this has no HIGHWATER_ prefix because nodes would reject it. */
+const baselinePath = process.env['BENCH_BASELINE'];
+
+const comparedFigures = [
+  'cpu_us_per_record',
+  'read_cpu_us_per_record',
+  'produce_cpu_s_per_GB_nodes',
+  'consume_cpu_s_per_GB_nodes',
+];
+
+export const costsBench: Bench = {
+  name: 'costs',
+  purpose:
+    'Broker CPU, allocation and system calls per request. Set BENCH_BASELINE to a built checkout to compare with it.',
+  goals: [],
+  rows: [...workloadNames, 'bulk'],
+  async run(context) {
+    requireInstalled(driverProgram);
+    await using ours = await startBuild(context, '.');
+    await using baseline = baselinePath ? await startBuild(context, baselinePath) : undefined;
+    const rounds = new Rounds(context);
+    for (const row of context.rows) {
+      const round = ({ system }: { readonly system: System }) =>
+        isWorkload(row)
+          ? system.run(workloads[row], 5 * context.scale)
+          : system.throughput(Math.ceil(1_000_000 * context.scale), 'os');
+      const contenders = {
+        [row]: () => round(ours),
+        ...(baseline && { [`baseline_${row}`]: () => round(baseline) }),
+      };
+      await rounds.warmUp(context.isQuick ? 1 : 3, contenders);
+      await rounds.measure(context.isQuick ? 3 : 5, contenders);
+      for (const key of comparedFigures.map((figure) => `${row}_${figure}`))
+        rounds.addRatio(`${key}_vs_baseline`, key, `baseline_${key}`);
+    }
+    return { ...rounds.summarize(), parity: { client: driverNote, ...workloadNotes } };
+  },
+};
+
+async function startBuild(context: BenchContext, checkout: string) {
+  const manifest = JSON.parse(readFileSync(resolve(checkout, 'package.json'), 'utf8')) as {
+    bin: { highwater: string };
+  };
+  const probe = new HeapProbe();
+  const cluster = await ProcessCluster.start({
+    nodes: 3,
+    directory: await context.freshDirectory('highwater'),
+    program: resolve(checkout, manifest.bin.highwater),
+    ...probe.options,
+  });
+  const system = new System('highwater', probe.attach(cluster));
+  await system.createResidentTopic();
+  return { system, [Symbol.asyncDispose]: () => cluster.stop() };
+}
