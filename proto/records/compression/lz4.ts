@@ -11,6 +11,12 @@ export async function loadLz4(): Promise<CompressionCodec> {
     id: 3,
     compress: (bytes) => compressFrameSync(bytes),
     decompress(bytes, maxBytes) {
+      const narrowed = withSmallerBlocks(bytes, maxBytes);
+      try {
+        if (narrowed !== undefined) return decompressFrameSync(narrowed);
+      } catch {
+        // A block needs more room, or the frame is corrupt. The original frame shows which.
+      }
       const size = lz4DecompressedBytes(bytes, maxBytes);
       if (typeof size !== 'number') return size;
       return size > maxBytes ? tooLarge(maxBytes) : decompressFrameSync(bytes);
@@ -27,6 +33,46 @@ const flag = {
 };
 const storedBit = 0x8000_0000;
 
+/** The length of a header without a content size. */
+const shortHeaderBytes = 7;
+
+/**
+ * Returns a copy of a small frame that declares blocks of 64 or 256 KiB, if the frame declares larger ones.
+ *
+ * Go clients declare 4 MiB for every batch, which the library allocates and clears. It also enforces
+ * the declared size, so the copy needs no measuring to stay within `maxBytes`.
+ */
+function withSmallerBlocks(frame: Buffer, maxBytes: number): Buffer | undefined {
+  if (frame.length < shortHeaderBytes || frame.length > 128 * 1024) return undefined;
+  const [flags, descriptor] = [frame.readUInt8(4), frame.readUInt8(5)];
+  const smaller = frame.length <= 8 * 1024 ? 0x40 : 0x50;
+  const isPlain =
+    frame.readUInt32LE(0) === magic &&
+    (flags & (flag.dictionary | flag.contentSize | flag.blockChecksum | flag.independent)) ===
+      flag.independent &&
+    frame.readUInt8(6) === headerChecksum(flags, descriptor);
+  if (!isPlain || (descriptor !== 0x60 && descriptor !== 0x70)) return undefined;
+  const blocks = { from: shortHeaderBytes, checksumBytes: 0 };
+  const bound = sumBlocks(frame, blocks, () => decodeMaxBlockBytes(smaller) ?? Infinity);
+  if (typeof bound !== 'number' || bound > maxBytes) return undefined;
+  const copy = Buffer.from(frame);
+  copy.set([smaller, headerChecksum(flags, smaller)], 5);
+  return copy;
+}
+
+/** The second byte of the XXH32 of a two-byte frame descriptor. */
+function headerChecksum(flags: number, descriptor: number): number {
+  const [prime1, prime2, prime3, prime5] = [0x9e3779b1, 0x85ebca77, 0xc2b2ae3d, 0x165667b1];
+  let hash = prime5 + 2;
+  for (const byte of [flags, descriptor]) {
+    hash += Math.imul(byte, prime5);
+    hash = Math.imul((hash << 11) | (hash >>> 21), prime1);
+  }
+  hash = Math.imul(hash ^ (hash >>> 15), prime2);
+  hash = Math.imul(hash ^ (hash >>> 13), prime3);
+  return ((hash ^ (hash >>> 16)) >>> 8) & 0xff;
+}
+
 /**
  * Measures a frame without decompressing it, since it need not declare its size and the library
  * allocates without limit. Returns the exact size, or an upper bound that is within `maxBytes`.
@@ -42,7 +88,8 @@ const storedBit = 0x8000_0000;
  * |      4 | 0: end of the blocks, then the content checksum, if set in FLG               |
  */
 function lz4DecompressedBytes(frame: Buffer, maxBytes: number): number | BatchError {
-  if (frame.length < 7 || frame.readUInt32LE(0) !== magic) return corrupt('invalid frame header');
+  if (frame.length < shortHeaderBytes || frame.readUInt32LE(0) !== magic)
+    return corrupt('invalid frame header');
   const flags = frame.readUInt8(4);
   if ((flags & flag.dictionary) !== 0) return corrupt('dictionaries are not supported');
   if ((flags & flag.independent) === 0) return corrupt('dependent blocks are not supported');
@@ -50,7 +97,7 @@ function lz4DecompressedBytes(frame: Buffer, maxBytes: number): number | BatchEr
   if (maxBlockBytes === undefined) return corrupt('invalid block size');
 
   const checksumBytes = (flags & flag.blockChecksum) === 0 ? 0 : 4;
-  const from = 7 + ((flags & flag.contentSize) === 0 ? 0 : 8);
+  const from = shortHeaderBytes + ((flags & flag.contentSize) === 0 ? 0 : 8);
   // Try the cheap per-block bound first, and parse the sequences only if it is too high.
   const bound = sumBlocks(frame, { from, checksumBytes }, () => maxBlockBytes);
   if (typeof bound !== 'number' || bound <= maxBytes) return bound;
