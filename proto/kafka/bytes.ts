@@ -21,6 +21,16 @@ const minChunkBytes = 1024;
 const initialBlockBytes = 256;
 const maxBlockBytes = 64 * 1024;
 
+const uuidBytes = 16;
+const uuidGroups = /^(.{8})(.{4})(.{4})(.{4})/;
+/**
+ * The last UUID that was read, by its first byte. Requests keep naming the same topics, and a reused
+ * string is neither formatted nor hashed again.
+ */
+const recentUuids = Array.from<{ readonly text: string; readonly bytes: number[] } | undefined>({
+  length: 256,
+});
+
 export function malformed(reason: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', `malformed Kafka message: ${reason}`);
 }
@@ -99,18 +109,30 @@ export class MessageReader {
     throw malformed('a varint has more than 5 bytes');
   }
 
-  text(length: number, encoding: 'utf8' | 'hex'): string {
+  uuid(): string {
+    const { bytes } = this;
+    const at = this.advance(uuidBytes);
+    const slot = bytes[at] as number;
+    const known = recentUuids[slot];
+    if (known?.bytes.every((byte, index) => byte === bytes[at + index])) return known.text;
+    const text = bytes.toString('hex', at, at + uuidBytes).replace(uuidGroups, '$1-$2-$3-$4-');
+    recentUuids[slot] = { text, bytes: Array.from(bytes.subarray(at, at + uuidBytes)) };
+    return text;
+  }
+
+  text(length: number): string {
+    if (length === 0) return '';
     if (length > longStringBytes && ++this.#longStringCount > maxLongStrings)
       throw malformed(
         `it has more than ${maxLongStrings} strings of over ${longStringBytes} bytes`,
       );
     const start = this.advance(length);
-    return this.bytes.toString(encoding, start, start + length);
+    return this.bytes.toString('utf8', start, start + length);
   }
 
   /** Reads a string, and sets `refusal` if it is too long for a name. */
   name(length: number, field: string): string {
-    const name = this.text(length, 'utf8');
+    const name = this.text(length);
     this.#refusal ??= nameLengthError(field, name);
     return name;
   }
@@ -157,6 +179,13 @@ export class MessageWriter {
     block[this.#position++] = rest;
   }
 
+  uuid(value: string): void {
+    const known = recentUuids[Number.parseInt(value.slice(0, 2), 16)];
+    if (known?.text !== value) return this.text(value.replaceAll('-', ''), uuidBytes, 'hex');
+    const block = this.#reserve(uuidBytes);
+    for (const byte of known.bytes) block[this.#position++] = byte;
+  }
+
   /** Writes `value`, whose encoded size is `length`. */
   text(value: string, length: number, encoding: 'utf8' | 'hex'): void {
     const written = this.#reserve(length).write(value, this.#position, length, encoding);
@@ -175,6 +204,13 @@ export class MessageWriter {
     this.#closeChunk();
     this.#chunks.push(bytes);
     this.#chunkedBytes += bytes.length;
+  }
+
+  /** Like `finish`, and overwrites the first four bytes with the length of the rest. */
+  finishFrame(): Uint8Array[] {
+    const chunks = this.finish();
+    (chunks[0] as Buffer).writeInt32BE(this.length - 4);
+    return chunks;
   }
 
   finish(): Uint8Array[] {

@@ -1,8 +1,12 @@
 /**
  * Compiles a message table to the codec of one version. Everything that depends on the version is
- * resolved here, once, so that decoding and encoding only run through a list of closures.
+ * resolved here, once.
+ *
+ * The codecs of structs and lists are generated as source code, from the tables alone. A loop over
+ * the fields would see every message's shape, and V8 would fall back to a hash lookup for each field.
  */
-import { copyUnpooled } from '../model/buffer-retention.ts';
+import { compileFunction } from 'node:vm';
+import { copyUnpooled, totalLength } from '../model/buffer-retention.ts';
 import { limits } from '../model/limits.ts';
 import { readInt64 } from '../records/int64.ts';
 import { type MessageReader, MessageWriter, malformed } from './bytes.ts';
@@ -81,13 +85,7 @@ const scalarCodecs: Record<ScalarKind, Codec> = {
     read: (reader) => reader.bytes.readDoubleBE(reader.advance(8)),
     write: (writer, value: number) => writer.float64(value),
   },
-  uuid: {
-    read(reader) {
-      const hex = reader.text(16, 'hex');
-      return `${hex.slice(0, 8)}-${hex.slice(8, 12)}-${hex.slice(12, 16)}-${hex.slice(16, 20)}-${hex.slice(20)}`;
-    },
-    write: (writer, value: string) => writer.text(value.replaceAll('-', ''), 16, 'hex'),
-  },
+  uuid: { read: (reader) => reader.uuid(), write: (writer, value: string) => writer.uuid(value) },
 };
 
 function checkStringLength(length: number): number {
@@ -97,7 +95,7 @@ function checkStringLength(length: number): number {
 
 const stringBody: Body<string> = {
   lengthOf: (value) => checkStringLength(Buffer.byteLength(value)),
-  read: (reader, length) => reader.text(checkStringLength(length), 'utf8'),
+  read: (reader, length) => reader.text(checkStringLength(length)),
   write: (writer, value, length) => writer.text(value, length, 'utf8'),
 };
 
@@ -114,19 +112,36 @@ const bytesBody: Body<Uint8Array> = {
   write: (writer, value) => writer.payload(value),
 };
 
-function arrayBody(element: Codec): Body<readonly unknown[]> {
-  return {
-    lengthOf: (values) => values.length,
-    read(reader, count) {
-      reader.countElements(count);
-      const values: unknown[] = [];
-      for (let index = 0; index < count; index++) values.push(element.read(reader));
-      return values;
-    },
-    write(writer, values) {
-      for (const value of values) element.write(writer, value);
-    },
-  };
+/** Evaluates an object literal's source, in which `bindings` are constants. */
+function generate(bindings: Readonly<Record<string, unknown>>, source: string): unknown {
+  const body = `const { ${Object.keys(bindings).join()} } = bindings; return ${source};`;
+  return (compileFunction(body, ['bindings']) as (values: object) => unknown)(bindings);
+}
+
+function arrayCodec(prefix: Codec<number>, element: Codec, isNullable: boolean): Codec {
+  return generate(
+    { prefix, element, readNull },
+    `{
+      read(reader) {
+        const count = prefix.read(reader);
+        if (count < 0) return readNull(${isNullable});
+        reader.countElements(count);
+        const values = new Array(count);
+        for (let index = 0; index < count; index++) values[index] = element.read(reader);
+        return values;
+      },
+      write(writer, values) {
+        if (values === null) return prefix.write(writer, ${isNullable ? nullLength : 0});
+        prefix.write(writer, values.length);
+        for (let index = 0; index < values.length; index++) element.write(writer, values[index]);
+      },
+    }`,
+  ) as Codec;
+}
+
+function readNull(isNullable: boolean): null {
+  if (isNullable) return null;
+  throw malformed('a required field is null');
 }
 
 function lengthPrefixed<Value>(
@@ -137,9 +152,7 @@ function lengthPrefixed<Value>(
   return {
     read(reader) {
       const length = prefix.read(reader);
-      if (length >= 0) return body.read(reader, length);
-      if (isNullable) return null;
-      throw malformed('a required field is null');
+      return length >= 0 ? body.read(reader, length) : readNull(isNullable);
     },
     write(writer, value) {
       if (value === null) return prefix.write(writer, isNullable ? nullLength : 0);
@@ -155,8 +168,7 @@ function recordsCodec(prefix: Codec<number>): Codec<Buffer, Uint8Array | readonl
     read: (reader) => reader.view(Math.max(0, prefix.read(reader))),
     write(writer, value) {
       const chunks = ArrayBuffer.isView(value) ? [value] : value;
-      const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0);
-      prefix.write(writer, length);
+      prefix.write(writer, totalLength(chunks));
       for (const chunk of chunks) writer.payload(chunk);
     },
   };
@@ -187,11 +199,7 @@ function compileField(name: string, { type, nullableFrom }: FieldSpec, format: F
     case 'records':
       return recordsCodec(prefix);
     case 'array':
-      return lengthPrefixed(
-        prefix,
-        arrayBody(compileField(name, type.element, format)),
-        isNullable,
-      );
+      return arrayCodec(prefix, compileField(name, type.element, format), isNullable);
     case 'struct': {
       const codec = compileStruct(type.fields, format);
       return isNullable ? nullableStruct(codec) : codec;
@@ -214,24 +222,35 @@ export function compileStruct(fields: Fields, format: Format): Codec<Struct> {
       ([, { spec }]) => spec.minVersion <= format.version && format.version <= spec.maxVersion,
     )
     .map(([name, { spec }]): Member => ({ name, spec, codec: compileField(name, spec, format) }));
-  const untagged = members.filter(({ spec }) => spec.tag === undefined);
   const tagged = new Map<number, Member>();
+  const codecs: Record<string, Codec> = {};
   for (const member of members)
-    if (member.spec.tag !== undefined) tagged.set(member.spec.tag, member);
-  const defaults = defaultsOf(fields);
-  return {
-    read(reader) {
-      const struct = { ...defaults };
-      for (const { name, codec } of untagged) struct[name] = codec.read(reader);
-      if (format.isFlexible) readTaggedFields(reader, tagged, struct);
-      return struct;
-    },
-    write(writer, struct) {
-      for (const { name, spec, codec } of untagged)
-        codec.write(writer, struct[name] ?? spec.defaultValue);
-      if (format.isFlexible) writeTaggedFields(writer, tagged, struct);
-    },
-  };
+    if (member.spec.tag === undefined) codecs[member.name] = member.codec;
+    else tagged.set(member.spec.tag, member);
+  const reads = Object.keys(fields).map(
+    (name) => `${name}: ${name in codecs ? `codecs.${name}.read(reader)` : `defaults.${name}`}`,
+  );
+  const writes = Object.keys(codecs).map(
+    (name) => `codecs.${name}.write(writer, struct.${name} ?? defaults.${name});`,
+  );
+  const tagChecks = Array.from(tagged.values(), ({ name }) => `struct.${name} !== undefined`);
+  return generate(
+    { codecs, defaults: defaultsOf(fields), tagged, readTaggedFields, writeTaggedFields },
+    `{
+      read(reader) {
+        const struct = { ${reads.join()} };
+        const tagCount = ${format.isFlexible ? 'reader.varint()' : 0};
+        if (tagCount > 0) readTaggedFields(reader, tagged, struct, tagCount);
+        return struct;
+      },
+      write(writer, struct) {
+        ${writes.join('\n')}
+        if (${!format.isFlexible}) return;
+        if (${tagChecks.join(' || ') || false}) writeTaggedFields(writer, tagged, struct);
+        else writer.varint(0);
+      },
+    }`,
+  ) as Codec<Struct>;
 }
 
 /** Skips unknown tags, which newer peers may add without raising the version. */
@@ -239,8 +258,8 @@ function readTaggedFields(
   reader: MessageReader,
   members: Map<number, Member>,
   struct: Struct,
+  count: number,
 ): void {
-  const count = reader.varint();
   reader.countElements(count);
   for (let index = 0; index < count; index++) {
     const member = members.get(reader.varint());

@@ -84,14 +84,14 @@ export function encodeResponse<Api extends KafkaApi>(
   { version, correlationId }: Pick<RequestHeader, 'version' | 'correlationId'>,
   response: ResponseOf<Api>,
 ): Uint8Array[] {
-  const writer = new MessageWriter();
+  const writer = beginFrame();
   writer.int32(correlationId);
   if (hasResponseHeaderTags(api, version)) headerTags.write(writer, {});
   codecOf<Api['response']>(api.response, version, isFlexibleIn(api, version)).write(
     writer,
     response,
   );
-  return toFrame(writer);
+  return writer.finishFrame();
 }
 
 export function encodeRequest<Api extends KafkaApi>(
@@ -100,11 +100,11 @@ export function encodeRequest<Api extends KafkaApi>(
   request: Encodable<Api['request']>,
 ): Uint8Array[] {
   const isFlexible = isFlexibleIn(api, header.version);
-  const writer = new MessageWriter();
+  const writer = beginFrame();
   requestHeaderCodec.write(writer, { ...header, apiKey: api.key });
   if (isFlexible) headerTags.write(writer, {});
   codecOf<Api['request']>(api.request, header.version, isFlexible).write(writer, request);
-  return toFrame(writer);
+  return writer.finishFrame();
 }
 
 export function decodeResponse<Api extends KafkaApi>(
@@ -119,8 +119,9 @@ export function decodeResponse<Api extends KafkaApi>(
   return { correlationId, response: codec.read(reader) };
 }
 
-function toFrame(writer: MessageWriter): Uint8Array[] {
-  const length = Buffer.allocUnsafe(4);
-  length.writeInt32BE(writer.length);
-  return [length, ...writer.finish()];
+/** Leaves room for the length, so that a small frame is a single chunk. */
+function beginFrame(): MessageWriter {
+  const writer = new MessageWriter();
+  writer.int32(0);
+  return writer;
 }

@@ -1,5 +1,6 @@
 import { HighwaterError } from '../model/errors.ts';
 import { Queue } from '../model/queue.ts';
+import { viewOf } from '../records/byte-view.ts';
 
 const lengthBytes = 4;
 /** The approximate heap size of a Buffer, which dominates when a peer sends single bytes. */
@@ -11,6 +12,8 @@ const chunkOverheadBytes = 256;
  */
 export class FrameReader {
   readonly #chunks = new Queue<Buffer>();
+  /** The bytes of the first chunk that have been taken. */
+  #position = 0;
   #bufferedBytes = 0;
   /** The length of the next frame, once its prefix has been consumed. */
   #frameBytes: number | undefined;
@@ -53,7 +56,7 @@ export class FrameReader {
   /** Returns the next frame if it is complete. Throws as soon as it declares over `maxBytes`. */
   next(maxBytes: number): Buffer | undefined {
     if (this.#frameBytes === undefined && this.#bufferedBytes < lengthBytes) return undefined;
-    this.#frameBytes ??= this.#take(lengthBytes).readUInt32BE();
+    this.#frameBytes ??= this.#takeLength();
     const length = this.#frameBytes;
     if (length > maxBytes)
       throw new HighwaterError(
@@ -69,26 +72,39 @@ export class FrameReader {
 
   clear(): void {
     this.#chunks.clear();
+    this.#position = 0;
     this.#preallocated = undefined;
     this.#bufferedBytes = 0;
     this.#frameBytes = undefined;
   }
 
+  #takeLength(): number {
+    const chunk = this.#chunks.at(0) as Buffer;
+    if (this.#position + lengthBytes > chunk.length) return this.#take(lengthBytes).readUInt32BE();
+    return chunk.readUInt32BE(this.#skip(chunk, lengthBytes));
+  }
+
   /** Copies only bytes that span several chunks. */
   #take(length: number): Buffer {
-    const parts: Buffer[] = [];
-    let missing = length;
-    for (
-      let chunk = this.#chunks.at(0);
-      chunk !== undefined && missing > 0;
-      chunk = this.#chunks.at(0)
-    ) {
-      if (chunk.length > missing) this.#chunks.set(0, chunk.subarray(missing));
-      else this.#chunks.shift();
-      parts.push(chunk.subarray(0, missing));
-      missing -= chunk.length;
+    const first = this.#chunks.at(0);
+    if (first !== undefined && this.#position + length <= first.length)
+      return viewOf(first, this.#skip(first, length), length);
+    const joined = Buffer.allocUnsafe(length);
+    for (let filled = 0; filled < length; ) {
+      const chunk = this.#chunks.at(0) as Buffer;
+      const count = chunk.copy(joined, filled, this.#position);
+      this.#skip(chunk, count);
+      filled += count;
     }
-    this.#bufferedBytes -= length;
-    return parts[0]?.length === length ? parts[0] : Buffer.concat(parts, length);
+    return joined;
+  }
+
+  /** Consumes `count` bytes of the first chunk, and returns their position in it. */
+  #skip(chunk: Buffer, count: number): number {
+    const start = this.#position;
+    this.#bufferedBytes -= count;
+    this.#position = start + count < chunk.length ? start + count : 0;
+    if (start + count === chunk.length) this.#chunks.shift();
+    return start;
   }
 }

@@ -21,6 +21,7 @@ import {
   layout,
   minRecordBytes,
 } from './batch-layout.ts';
+import { viewOf } from './byte-view.ts';
 import { type CompressionId, isCompressionId } from './compression-id.ts';
 import { crc32c } from './crc32c.ts';
 import { readInt64, writeInt64 } from './int64.ts';
@@ -80,7 +81,11 @@ export function readBatchHeader(
 }
 
 export function crcMatches(bytes: Buffer, header: BatchHeader): boolean {
-  const covered = bytes.subarray(header.at + layout.attributes, header.at + header.byteLength);
+  const covered = viewOf(
+    bytes,
+    header.at + layout.attributes,
+    header.byteLength - layout.attributes,
+  );
   return crc32c(covered) === header.crc;
 }
 

@@ -11,6 +11,11 @@ export function createView(memory: ArrayBufferLike, byteOffset: number, length: 
   return new BufferView(memory, byteOffset, length);
 }
 
+/** Like `subarray`, but the caller must ensure that the range lies within `bytes`. */
+export function viewOf(bytes: Uint8Array, at: number, length: number): Buffer {
+  return new BufferView(bytes.buffer, bytes.byteOffset + at, length);
+}
+
 /** Falls back to the public API if the species constructor does not produce Buffers. */
 function findViewClass(): ViewClass {
   const species = (Buffer as unknown as { [Symbol.species]?: unknown })[Symbol.species];

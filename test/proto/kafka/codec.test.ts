@@ -17,6 +17,7 @@ import {
   records,
   string,
   struct,
+  uuid,
 } from '../../../proto/kafka/schema.ts';
 import { kafkaApis, sampleMessage, versionsOf } from '../../support/kafka-apis.ts';
 
@@ -68,6 +69,15 @@ describe('Kafka codecs', () => {
   it('skip unknown tags and fill in the defaults of absent fields', () => {
     const fields = { known: int8.tagged(3), newer: int8.since(2).default(-1) };
     expect(decodeHex(fields, '020102aaaa030105', flexible)).toEqual({ known: 5, newer: -1 });
+  });
+
+  it('tell apart UUIDs that differ only in their last byte', () => {
+    const ids = ['01', '02', '02', '01'].map((last) => `a1b2c3d4-0000-4000-8000-0000000000${last}`);
+    for (const id of ids) {
+      const hex = id.replaceAll('-', '');
+      expect(encodeHex({ uuid }, { uuid: id })).toBe(hex);
+      expect(decodeHex({ uuid }, hex)).toEqual({ uuid: id });
+    }
   });
 
   it('clamp 64-bit integers to the safe range', () => {
