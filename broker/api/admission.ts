@@ -159,8 +159,9 @@ export class Admission {
   ): Promise<Response> {
     const startMs = this.#clock.now();
     const response = handle(this.admit(request));
-    const histogram = this.traffic.requestMs.get(method) ?? new LatencyHistogram();
-    this.traffic.requestMs.set(method, histogram);
+    const known = this.traffic.requestMs.get(method);
+    const histogram = known ?? new LatencyHistogram();
+    if (known === undefined) this.traffic.requestMs.set(method, histogram);
     const record = (): void => histogram.observe(this.#clock.now() - startMs);
     response.then(record, record);
     return response;

@@ -77,10 +77,9 @@ export class Quotas {
    * super-user is exempt, so that it can always repair a quota.
    */
   admitConnection({ name, isSuperUser }: Principal, closed: AbortSignal): void {
-    if (closed.aborted) return;
     const { connections } = this.#options.traffic.principals;
     const open = connections.get(name) ?? new Set();
-    if (open.has(closed)) return;
+    if (open.has(closed) || closed.aborted) return;
     const limit = limitOf(this.#options, name, 'connections');
     if (open.size >= limit && isSuperUser !== true) {
       this.#options.traffic.quotas.refusals++;

@@ -5,10 +5,12 @@
  * blamed on a request. That clock costs a system call, so it is read only after every few
  * milliseconds of work, and a tick can be overstated by that much.
  */
+import { performance } from 'node:perf_hooks';
 import {
   type Activity,
   type ActivityTracker,
   trackActivities,
+  whenCallbackEnds,
 } from '../../proto/runtime/activity.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { nodeClock, threadCpuMs } from '../../proto/runtime/node/node-clock.ts';
@@ -69,8 +71,6 @@ interface Span {
   readonly ms: number;
 }
 
-const resolved = Promise.resolve();
-
 class TickMonitor implements ActivityTracker {
   current: Activity | undefined;
   readonly #logger: RateLimitedLogger;
@@ -91,7 +91,7 @@ class TickMonitor implements ActivityTracker {
   }
 
   enter(activity: Activity): void {
-    if (this.current === undefined) void resolved.then(this.#leaveAfterMicrotasks);
+    if (this.current === undefined) whenCallbackEnds(this.#leave);
     this.#switchTo(activity);
   }
 
@@ -107,8 +107,6 @@ class TickMonitor implements ActivityTracker {
     if (this.#spans.length > 0) this.#spans = [];
   }
 
-  /** A `nextTick` callback that a microtask queues runs when no microtask is left. */
-  readonly #leaveAfterMicrotasks = (): void => process.nextTick(this.#leave);
   readonly #leave = (): void => this.#switchTo(undefined);
 
   #switchTo(next: Activity | undefined): void {

@@ -104,6 +104,7 @@ interface PendingRequest {
 
 /** Whatever followers do, record deletions are paused for at most a fifth of the time. */
 const deletionPauseIntervalMs = 5 * joinWindowMs;
+const recentReadMs = 60_000;
 
 export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   readonly topicId: TopicId;
@@ -126,6 +127,8 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   /** The leader to which this replica last opened a stream. */
   #streamLeader: NodeId | undefined;
   #leaderSinceMs = 0;
+  /** When this replica was last read as a follower, if that was recent. */
+  #lastReadMs: number | undefined;
   #additions: Additions | undefined;
   readonly #transfers = new TransferTracker();
   #deletionsPausedAtMs = -Infinity;
@@ -270,7 +273,14 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return this.#node.clock.now();
   }
 
+  get hasReaders(): boolean {
+    if (this.#lastReadMs !== undefined && this.nowMs - this.#lastReadMs > recentReadMs)
+      this.#lastReadMs = undefined;
+    return this.#lastReadMs !== undefined || this.#listeners !== undefined;
+  }
+
   decideRead(request: ReadRequest): ReadVerdict {
+    if (!this.isLeader) this.#lastReadMs = this.nowMs;
     this.#node.checkLease();
     const { state, log } = this;
     if (log.remote === undefined || request.offset >= state.log.start)

@@ -22,6 +22,8 @@ export interface Replica {
   step(input: Input): void;
   /** See `Partition.onceChanged`. */
   onceChanged(listener: () => void): () => void;
+  /** Whether something waits for the high watermark, or has recently read up to it. */
+  readonly hasReaders: boolean;
   /** Permanently deletes the records below `before`. Resolves to the new log start offset. */
   deleteRecords(before: Offset): Promise<Offset>;
   /** Validates and appends batches from the leader. Returns false if they are invalid. */

@@ -9,7 +9,7 @@ import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { batchPerTick } from '../../proto/runtime/time-slicing.ts';
+import { batchPerTick, outputStages } from '../../proto/runtime/time-slicing.ts';
 import { BatchInspector, type InspectionWorker } from './compression/batch-inspector.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
@@ -183,7 +183,7 @@ export async function createLogContext(
     flusher: new FlushScheduler({ clock, journal, watchdog, latency, onFatal }),
     flushLatency: latency,
     backgroundFlusher: new BackgroundFlusher(clock),
-    pumpSoon: batchPerTick(clock, (writer) => writer.pump()),
+    pumpSoon: batchPerTick(outputStages(clock), (writer) => writer.pump()),
     inspector: new BatchInspector(clock, options.inspectionWorker),
     loads: new Semaphore(maxConcurrentLoads),
     byteCounts: new Semaphore(maxConcurrentByteCounts),

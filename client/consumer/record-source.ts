@@ -224,8 +224,9 @@ export class RecordSource {
       const header = chunk.headers[current.batchIndex];
       if (owned === undefined || header === undefined) break;
       const from = owned.next.offset;
+      const { topicId, topic, partition, to } = chunk.range;
       const batch = new ReadBatch(
-        { ...chunk.range, from, seekId: owned.seekId },
+        { topicId, topic, partition, from, to, seekId: owned.seekId },
         chunk.bytes,
         header,
       );

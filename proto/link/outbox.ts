@@ -9,7 +9,7 @@
  */
 import { limits } from '../model/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { oncePerTick } from '../runtime/time-slicing.ts';
+import { oncePerTick, outputStages } from '../runtime/time-slicing.ts';
 import { type CreditGrant, encodeCredit } from './frame.ts';
 import type { LinkStreamEnd, OutgoingFrame } from './link-stream.ts';
 import type { Wire } from './wire.ts';
@@ -38,7 +38,7 @@ export class Outbox {
   constructor(clock: Clock, onOverflow: () => void) {
     this.#clock = clock;
     this.#onOverflow = onOverflow;
-    this.#scheduleFlush = oncePerTick(clock, () => this.#flush());
+    this.#scheduleFlush = oncePerTick(outputStages(clock), () => this.#flush());
   }
 
   /** Time of the last write. Any write serves as a heartbeat. */
@@ -101,8 +101,12 @@ export class Outbox {
     this.#owingCredit.delete(stream);
   }
 
+  get #hasOutput(): boolean {
+    return this.#ready.size + this.#linkFrames.length + this.#owingCredit.size > 0;
+  }
+
   #flush(): void {
-    while (this.#wire !== undefined && this.#unsentBytes < targetBatchBytes) {
+    while (this.#wire !== undefined && this.#unsentBytes < targetBatchBytes && this.#hasOutput) {
       const sent: (() => void)[] = [];
       const batch = this.#takeBatch(sent);
       // An `onDrain` handler may have ended the link.
@@ -126,7 +130,7 @@ export class Outbox {
     if (this.#owingCredit.size > 0) parts.push(this.#takeCredit());
     let bytes = 0;
     // An `onDrain` handler may open a stream, whose data must not overtake its open frame.
-    while (bytes < targetBatchBytes && this.#linkFrames.length === 0) {
+    while (bytes < targetBatchBytes && this.#linkFrames.length === 0 && this.#ready.size > 0) {
       const frame = this.#takeFrame();
       if (frame === undefined) break;
       bytes += frame.head.length + frame.payloadBytes;

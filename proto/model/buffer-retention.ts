@@ -22,8 +22,14 @@ export function totalLength(chunks: readonly { readonly length: number }[]): num
   return length;
 }
 
+/** Like `Buffer.concat`, but returns a single chunk uncopied. */
+export function joinChunks(chunks: readonly Uint8Array[]): Uint8Array {
+  return chunks.length === 1 ? (chunks[0] as Uint8Array) : Buffer.concat(chunks);
+}
+
 /** The total size of the distinct ArrayBuffers that `views` keep alive. */
 export function retainedBytes(views: readonly Uint8Array[]): number {
+  if (views.length < 2) return views[0]?.buffer.byteLength ?? 0;
   let bytes = 0;
   for (const memory of new Set(views.map(({ buffer }) => buffer))) bytes += memory.byteLength;
   return bytes;

@@ -189,7 +189,7 @@ const definitions = {
   'inline-write-bytes': define(
     bytes(0, 16 * MiB),
     256 * KiB,
-    'When writes alternate between many logs, writes up to this size bypass the thread pool. 0 disables this.',
+    'Writes up to this size bypass the thread pool; above 64 KiB, only while many logs are written in turn. 0 disables this.',
   ),
   'memory-bytes': define(
     bytes(64 * MiB, TiB),

@@ -28,6 +28,25 @@ interface Charge {
 let tracker: ActivityTracker | undefined;
 let charge: Charge | undefined;
 
+const resolved = Promise.resolve();
+let endListeners: (() => void)[] = [];
+
+/** Calls `listener` once the current callback and its microtasks have ended. */
+export function whenCallbackEnds(listener: () => void): void {
+  if (endListeners.push(listener) === 1) void resolved.then(awaitMicrotasks);
+}
+
+/** A `nextTick` callback that a microtask queues runs when no microtask is left. */
+function awaitMicrotasks(): void {
+  process.nextTick(notifyEndListeners);
+}
+
+function notifyEndListeners(): void {
+  const listeners = endListeners;
+  endListeners = [];
+  for (const listener of listeners) listener();
+}
+
 /** Sets how later slices of the current work go on charging their time to the same principal. */
 export function carryCharge(next: Charge | undefined): void {
   charge = next;

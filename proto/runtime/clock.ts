@@ -11,6 +11,11 @@ export interface Clock {
   after(ms: number, callback: () => void): Timer;
   /** Calls `callback` at the end of the current event-loop tick, like `setImmediate`. */
   soon(callback: () => void): void;
+  /**
+   * Like `soon`, for the stages that turn a tick's input into output. A stage that another one
+   * schedules runs in the same tick, where `soon` would poll for I/O in between. Use `outputStages`.
+   */
+  readonly stage?: (callback: () => void) => void;
 }
 
 export interface Timer {

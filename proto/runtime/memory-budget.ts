@@ -10,10 +10,13 @@ export class MemoryBudget {
   /** The node-wide limit. Infinite for a budget that is only limited per connection or per call. */
   readonly limit: number;
   readonly #onOverflow: ((connection: string) => void) | undefined;
-  /** Connections with non-zero usage, oldest first. */
+  /** Entries without usage stay until a sweep, so that each request need not create them again. */
   readonly #connections = new Map<string, ConnectionUsage>();
-  /** Principals with non-zero usage. */
   readonly #principals = new Map<string, PrincipalUsage>();
+  #sweepAtSize = minSweepSize;
+  /** The number of principals with non-zero usage. */
+  #activePrincipals = 0;
+  #activations = 0;
   #used = 0;
   #hasReportedOverflow = false;
 
@@ -55,62 +58,64 @@ export class MemoryBudget {
       !this.isFull ||
       (this.#used < 1.5 * this.limit && (this.#principals.get(name)?.used ?? 0) < this.limit / 8),
     fairShare: (name) =>
-      1 / (Math.max(1, this.#principals.size) * (this.#principals.get(name)?.connections ?? 1)),
+      1 / (Math.max(1, this.#activePrincipals) * (this.#principals.get(name)?.connections || 1)),
     record: (account, delta) => this.#record(account, delta),
   };
 
   #record(account: Account, delta: number): void {
-    const id = account.connection;
-    let usage = this.#connections.get(id);
-    if (usage === undefined) {
-      usage = {
-        used: 0,
-        principal: this.#join(account.owner.name, 0),
-        evictable: this.#onOverflow === undefined ? undefined : new Set(),
-      };
-      this.#connections.set(id, usage);
-    } else if (usage.principal.name !== account.owner.name) {
-      this.#leave(usage);
-      usage.principal = this.#join(account.owner.name, usage.used);
-    }
+    if (this.#connections.size + this.#principals.size >= this.#sweepAtSize) this.#sweep();
+    const usage = this.#connections.get(account.connection) ?? this.#addConnection(account);
+    const { name } = account.owner;
+    if (usage.used === 0) usage.since = ++this.#activations;
+    else this.#count(usage, -1);
+    if (usage.principal.name !== name) usage.principal = this.#principalNamed(name);
     usage.used += delta;
-    usage.principal.used += delta;
     this.#used += delta;
-    if (usage.used === 0) {
-      this.#connections.delete(id);
-      this.#leave(usage);
-    }
-    if (usage.evictable === undefined) return;
-    if (account.used > 0) usage.evictable.add(account);
-    else usage.evictable.delete(account);
+    if (usage.used !== 0) this.#count(usage, 1);
+    if (this.#onOverflow === undefined) return;
+    if (account.used === delta) usage.evictable.push(account);
+    else if (account.used === 0) removeAccount(usage.evictable, account);
     if (this.#used <= this.limit / 2) this.#hasReportedOverflow = false;
     if (delta > 0) this.#evictOverflow();
   }
 
-  /** Counts a connection and its usage towards a principal. */
-  #join(name: string, used: number): PrincipalUsage {
-    const principal = this.#principals.get(name) ?? { name, used: 0, connections: 0 };
-    if (principal.connections++ === 0) this.#principals.set(name, principal);
-    principal.used += used;
+  /** Adds a connection and its usage to its principal, or subtracts them. */
+  #count({ principal, used }: ConnectionUsage, sign: 1 | -1): void {
+    if (principal.connections === 0) this.#activePrincipals++;
+    principal.used += sign * used;
+    principal.connections += sign;
+    if (principal.connections === 0) this.#activePrincipals--;
+  }
+
+  #addConnection({ connection, owner }: Account): ConnectionUsage {
+    const usage = { principal: this.#principalNamed(owner.name), used: 0, since: 0, evictable: [] };
+    this.#connections.set(connection, usage);
+    return usage;
+  }
+
+  #principalNamed(name: string): PrincipalUsage {
+    const known = this.#principals.get(name);
+    if (known !== undefined) return known;
+    const principal = { name, used: 0, connections: 0 };
+    this.#principals.set(name, principal);
     return principal;
   }
 
-  #leave({ principal, used }: ConnectionUsage): void {
-    principal.used -= used;
-    if (--principal.connections === 0) this.#principals.delete(principal.name);
+  /** Forgets the connections and principals that use nothing. */
+  #sweep(): void {
+    for (const [id, { used }] of this.#connections) if (used === 0) this.#connections.delete(id);
+    for (const [name, { connections }] of this.#principals)
+      if (connections === 0) this.#principals.delete(name);
+    this.#sweepAtSize = 2 * (this.#connections.size + this.#principals.size) + minSweepSize;
   }
 
   #evictOverflow(): void {
     while (this.#used > this.limit) {
-      // On a tie, the newest connection loses.
       let largest: ConnectionUsage | undefined;
       for (const usage of this.#connections.values())
-        if (
-          largest === undefined ||
-          (usage.principal.used - largest.principal.used || usage.used - largest.used) >= 0
-        )
+        if (usage.used > 0 && (largest === undefined || compareUsage(usage, largest) > 0))
           largest = usage;
-      const victim = [...(largest?.evictable ?? [])].at(-1);
+      const victim = largest?.evictable.at(-1);
       if (victim === undefined) return;
       if (!this.#hasReportedOverflow) this.#onOverflow?.(victim.connection);
       this.#hasReportedOverflow = true;
@@ -144,17 +149,32 @@ interface Owner {
 }
 
 const nobody: Owner = { name: '' };
+const minSweepSize = 1_024;
 
 interface PrincipalUsage extends Owner {
   used: number;
+  /** Counts only those with non-zero usage. */
   connections: number;
 }
 
 interface ConnectionUsage {
   principal: PrincipalUsage;
   used: number;
+  /** Greater for a connection whose usage rose from zero more recently. */
+  since: number;
   /** Calls with non-zero usage, oldest first. Only tracked when the budget evicts. */
-  readonly evictable: Set<Account> | undefined;
+  readonly evictable: Account[];
+}
+
+/** Positive if `a` is evicted before `b`. On a tie, the newest connection loses. */
+function compareUsage(a: ConnectionUsage, b: ConnectionUsage): number {
+  return a.principal.used - b.principal.used || a.used - b.used || a.since - b.since;
+}
+
+/** Removes an account, which is usually the newest. */
+function removeAccount(accounts: Account[], account: Account): void {
+  if (accounts.at(-1) === account) accounts.pop();
+  else accounts.splice(accounts.indexOf(account), 1);
 }
 
 /** The private side of a budget that its accounts write to. */

@@ -93,6 +93,11 @@ export async function* inSlices<Item>(
   }
 }
 
+/** A scheduler for `Clock.stage`. It does not yield, so it must not be used to slice work. */
+export function outputStages(clock: Clock): Scheduler {
+  return clock.stage === undefined ? clock : { soon: clock.stage };
+}
+
 /** Returns a trigger that runs `task` once at the end of the tick, however often it is called. */
 export function oncePerTick(scheduler: Scheduler, task: () => void): () => void {
   let isScheduled = false;

@@ -12,7 +12,6 @@ import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
-import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import { itemsPerTurn, nextTurn, type RequestContext } from '../request.ts';
 import { type PartitionData, PartitionReader, partitionOverheadBytes } from './partition-reader.ts';
@@ -90,20 +89,15 @@ export class DelayedFetch {
   async run(clock: Clock): Promise<PartitionData[]> {
     const { signal } = this.#context;
     const startMs = clock.now();
-    const subscribe = (wake: () => void): undefined => {
-      this.#wake = wake;
+    const close = (): void => {
+      this.#scheduler.close();
+      this.#wake?.();
     };
-    const close = (): void => this.#scheduler.close();
     listenForAbort(signal, close);
     try {
       await this.#readAvailable();
       while (!this.#canComplete && clock.now() < startMs + this.#maxWaitMs) {
-        await waitUntil(() => this.#hasPartitionChanged(), {
-          clock,
-          deadlineMs: startMs + this.#maxWaitMs,
-          signal,
-          subscribe,
-        });
+        await this.#waitForChange(clock, startMs + this.#maxWaitMs);
         // One write wakes every fetch on its partition, so they resume in time slices.
         await yieldToEventLoop(this.#context);
         await this.#readAvailable();
@@ -130,6 +124,20 @@ export class DelayedFetch {
       !this.#scheduler.hasMemory ||
       this.#readers.every((reader) => this.#remainingBytes(reader) <= 0)
     );
+  }
+
+  /** Like `waitUntil`, but relies on the abort listener of `run` instead of adding one for each wait. */
+  async #waitForChange(clock: Clock, deadlineMs: number): Promise<void> {
+    const { signal } = this.#context;
+    let isDue = false;
+    const timer = clock.after(Math.max(0, deadlineMs - clock.now()), () => {
+      isDue = true;
+      this.#wake?.();
+    });
+    const isOver = (): boolean => isDue || this.#hasPartitionChanged() || signal.aborted;
+    while (!isOver()) await new Promise<void>((resolve) => (this.#wake = resolve));
+    timer.cancel();
+    signal.throwIfAborted();
   }
 
   #hasPartitionChanged(): boolean {
@@ -160,7 +168,7 @@ export class DelayedFetch {
       for (let hasMore = true; hasMore && this.#scheduler.hasMemory; ) hasMore = this.#step(reader);
       if (this.#diskReads.length >= maxDiskReads) await this.#finishDiskReads();
     }
-    await this.#finishDiskReads();
+    if (this.#diskReads.length > 0) await this.#finishDiskReads();
   }
 
   /**

@@ -39,13 +39,14 @@ interface InFlightRequest {
   readonly heldBytes: number;
   response: Uint8Array[] | undefined;
   /** Pooled buffers that the response refers to. */
-  borrowed?: readonly Releasable[];
+  borrowed: readonly Releasable[] | undefined;
 }
 
 /** The approximate memory of a queued write, which dominates when responses are small. */
 const writeOverheadBytes = 1024;
 /** A large request cannot reserve memory before this much of it has arrived. */
 const minReservingBytes = 64 * 1024;
+const resolved = Promise.resolve();
 
 export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly host: string;
@@ -58,6 +59,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly #frames = new FrameReader();
   readonly #inFlight = new Queue<InFlightRequest>();
   readonly #abort = new AbortController();
+  readonly closed: AbortSignal = this.#abort.signal;
   readonly #timer: DeadlineTimer;
   /** Bytes received whose requests have not started. */
   readonly #receivedMemory: BudgetAccount;
@@ -79,6 +81,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   #isScheduled = false;
   #dropScheduled: (() => void) | undefined;
   #isAdvancing = false;
+  #isSendScheduled = false;
   /** When a request last began to arrive or completed, or a response was last written. */
   #progressAtMs: number;
 
@@ -113,10 +116,6 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     });
     this.#timer = new DeadlineTimer(clock, () => this.#checkTimeout());
     this.#checkTimeout();
-  }
-
-  get closed(): AbortSignal {
-    return this.#abort.signal;
   }
 
   onBytes(chunk: Buffer): void {
@@ -209,7 +208,6 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#socket.setPaused(
       this.#waiting !== undefined || this.#needsReservation || largeRequests.isWaiting(this.#large),
     );
-    this.#timer.arm(this.#timeoutAtMs());
   }
 
   /**
@@ -282,7 +280,13 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     const { decodedBytes, response } = this.#dispatcher.dispatch(frame);
     // The log accounts for the bytes of a produce request.
     const heldBytes = decodedBytes + (isPipelined ? 0 : frame.length);
-    const request = { isPipelined, frameBytes: frame.length, heldBytes, response: undefined };
+    const request = {
+      isPipelined,
+      frameBytes: frame.length,
+      heldBytes,
+      response: undefined,
+      borrowed: undefined,
+    };
     this.#inFlight.push(request);
     this.#inFlightBytes += frame.length;
     this.#inFlightMemory.charge(heldBytes);
@@ -294,6 +298,19 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     request.response = response;
     if (this.#responseMemory.used === 0) this.#progressAtMs = this.#options.clock.now();
     this.#responseMemory.charge(memoryOf(response));
+    if (this.#isSendScheduled) return;
+    // Pipelined requests that complete together, as after a flush, share one write.
+    this.#isSendScheduled = this.#inFlight.length > 1;
+    if (this.#isSendScheduled) void resolved.then(this.#sendResponses);
+    else this.#sendResponses();
+  }
+
+  /** Sends the responses that no earlier request holds back. */
+  readonly #sendResponses = (): void => {
+    this.#isSendScheduled = false;
+    const borrowed = this.#inFlight.at(0)?.borrowed;
+    const chunks: Uint8Array[] = [];
+    let bytes = 0;
     for (
       let first = this.#inFlight.at(0);
       first?.response !== undefined;
@@ -303,15 +320,15 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
       this.#releaseReservation();
       this.#inFlightBytes -= first.frameBytes;
       this.#inFlightMemory.release(first.heldBytes);
-      this.#send(first.response, first.borrowed);
+      bytes += memoryOf(first.response);
+      for (const chunk of first.response) chunks.push(chunk);
     }
+    if (bytes > 0 && this.#state !== 'disconnected') this.#write(chunks, bytes, borrowed);
     this.#advance();
-  }
+  };
 
-  #send(response: Uint8Array[], borrowed: readonly Releasable[] | undefined): void {
-    if (response.length === 0 || this.#state === 'disconnected') return;
-    const bytes = memoryOf(response);
-    this.#socket.write(response, () => {
+  #write(chunks: Uint8Array[], bytes: number, borrowed: readonly Releasable[] | undefined): void {
+    this.#socket.write(chunks, () => {
       if (borrowed !== undefined) for (const buffer of borrowed) buffer.release();
       this.#progressAtMs = this.#options.clock.now();
       this.#responseMemory.release(bytes);
@@ -337,7 +354,9 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
 
   #checkTimeout(): void {
     const atMs = this.#timeoutAtMs();
-    if (this.#options.clock.now() < atMs) this.#timer.arm(atMs);
+    const nowMs = this.#options.clock.now();
+    // A transfer that starts from now on has this long, so requests need not touch the timer.
+    if (nowMs < atMs) this.#timer.arm(Math.min(atMs, nowMs + limits.maxKafkaTransferMs));
     else if (!this.sasl.hasAuthenticated)
       this.#close(
         new HighwaterError(

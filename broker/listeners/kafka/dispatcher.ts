@@ -17,7 +17,9 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schem
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
+import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
+import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
@@ -51,6 +53,14 @@ interface Call {
   readonly refusal: HighwaterError | undefined;
 }
 
+/** A request that is not pipelined, from its start to its response. */
+interface RunningRequest {
+  readonly name: string;
+  readonly deadlineMs: number;
+  readonly abort: AbortController;
+  reject(error: HighwaterError): void;
+}
+
 type Response = ResponseOf<KafkaApi> | undefined;
 type Origin = Pick<IncomingRequest, 'connection' | 'listener' | 'soon'>;
 
@@ -67,11 +77,20 @@ export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #peer: KafkaPeer;
   readonly #origin: Origin;
+  readonly #deadlineTimer: DeadlineTimer;
+  #running: RunningRequest | undefined;
+  /** Serves one request after another, for handlers with `releasesSignal`, until it aborts. */
+  #sharedAbort: AbortController | undefined;
 
   constructor(options: DispatcherOptions, peer: KafkaPeer, origin: Origin) {
     this.#options = options;
     this.#peer = peer;
     this.#origin = origin;
+    this.#deadlineTimer = new DeadlineTimer(options.clock, () => this.#checkDeadline());
+    listenForAbort(peer.closed, () => {
+      this.#deadlineTimer.cancel();
+      this.#abortRunning(HighwaterError.from(peer.closed.reason));
+    });
   }
 
   isPipelined(frame: Buffer): boolean {
@@ -99,7 +118,7 @@ export class Dispatcher {
         'MESSAGE_TOO_LARGE',
         `a ${route.api.name} request has ${frame.length} bytes, but the limit is ${limits.maxRpcMessageBytes}; split the request`,
       );
-    beginActivity(`Kafka/${route.api.name}`);
+    beginActivity(route.label);
     const request = readRequest(route.api, version, reader);
     const call = { route, header, request, refusal: reader.refusal };
     const response = route.handler.isPipelined
@@ -114,7 +133,7 @@ export class Dispatcher {
   }
 
   #routeOf(frame: Buffer): Route | undefined {
-    return this.#options.router.find(new MessageReader(frame).int16());
+    return frame.length < 2 ? undefined : this.#options.router.find(frame.readInt16BE(0));
   }
 
   /** The produce path. It creates no timer or signal, and nothing that retains the request. */
@@ -140,35 +159,46 @@ export class Dispatcher {
 
   /** Responds by the deadline even if the handler does not, since it blocks the connection. */
   #runAlone(call: Call, serve: typeof handle): Promise<Response> {
-    const { clock } = this.#options;
-    const { closed } = this.#peer;
-    const abort = new AbortController();
+    const reusesSignal = call.route.handler.releasesSignal === true;
+    const abort = reusesSignal
+      ? (this.#sharedAbort ??= new AbortController())
+      : new AbortController();
     return this.#admit(call, abort.signal, async (context) => {
-      const onClosed = (): void => abort.abort(closed.reason);
-      closed.addEventListener('abort', onClosed);
-      const timer = clock.after(Math.max(0, context.deadlineMs - clock.now()), () =>
-        abort.abort(
-          new HighwaterError('DEADLINE_EXCEEDED', `the ${call.route.api.name} request timed out`),
-        ),
-      );
+      this.#deadlineTimer.arm(context.deadlineMs);
       try {
         return await new Promise<Response>((resolve, reject) => {
-          abort.signal.addEventListener('abort', () =>
-            reject(HighwaterError.from(abort.signal.reason)),
-          );
+          this.#running = {
+            name: call.route.api.name,
+            deadlineMs: context.deadlineMs,
+            abort,
+            reject,
+          };
           Promise.resolve(serve(call, context)).then(resolve, reject);
         });
       } catch (thrown) {
-        return closed.aborted ? undefined : this.#fail(call, context, thrown);
+        return this.#peer.closed.aborted ? undefined : this.#fail(call, context, thrown);
       } finally {
-        timer.cancel();
-        closed.removeEventListener('abort', onClosed);
+        this.#running = undefined;
       }
     });
   }
 
+  #checkDeadline(): void {
+    if (this.#running === undefined) return;
+    const { name, deadlineMs } = this.#running;
+    if (this.#options.clock.now() < deadlineMs) this.#deadlineTimer.arm(deadlineMs);
+    else
+      this.#abortRunning(new HighwaterError('DEADLINE_EXCEEDED', `the ${name} request timed out`));
+  }
+
+  #abortRunning(error: HighwaterError): void {
+    this.#sharedAbort = undefined;
+    this.#running?.reject(error);
+    this.#running?.abort.abort(error);
+  }
+
   #admit(
-    { route: { api, handler }, header, request }: Call,
+    { route: { api, handler, label }, header, request }: Call,
     signal: AbortSignal,
     run: (context: KafkaContext) => Promise<Response>,
   ): Promise<Response> {
@@ -177,12 +207,25 @@ export class Dispatcher {
     const peer = this.#peer;
     const { credentials, hasAuthenticated } = peer.sasl;
     const timeoutMs = Math.min(handler.timeoutMs?.(request) ?? defaultTimeoutMs, maxTimeoutMs);
-    const start = (context: RequestContext): Promise<Response> =>
-      run({ ...context, peer, version: header.version, clientId: header.clientId ?? '' });
+    const start = ({
+      principal,
+      deadlineMs,
+    }: Pick<RequestContext, 'principal' | 'deadlineMs'>): Promise<Response> =>
+      run({
+        principal,
+        connection,
+        listener,
+        deadlineMs,
+        signal,
+        soon,
+        peer,
+        version: header.version,
+        clientId: header.clientId ?? '',
+      });
     if (!handler.isPublic) peer.sasl.requireSlot();
     if (credentials !== undefined)
       return admission.serve(
-        `Kafka/${api.name}`,
+        label,
         {
           credentials,
           connection,
@@ -195,13 +238,7 @@ export class Dispatcher {
         start,
       );
     if (handler.isPublic)
-      return start({
-        principal: unauthenticated,
-        connection,
-        deadlineMs: clock.now() + timeoutMs,
-        signal,
-        soon,
-      });
+      return start({ principal: unauthenticated, deadlineMs: clock.now() + timeoutMs });
     throw new HighwaterError(
       'UNAUTHENTICATED',
       hasAuthenticated
@@ -213,7 +250,7 @@ export class Dispatcher {
   /** An unexpected exception is logged, and its text is kept from the client (rule F26). */
   #fail({ route, request }: Call, context: KafkaContext, thrown: unknown): Response {
     if (isOperationalError(thrown)) return route.handler.fail(thrown, request, context);
-    reportUnexpectedError(this.#options, `Kafka/${route.api.name}`, thrown);
+    reportUnexpectedError(this.#options, route.label, thrown);
     return route.handler.fail(
       new HighwaterError('INTERNAL', errorTable.INTERNAL.description),
       request,

@@ -16,6 +16,7 @@ export async function fetchWithoutEmptyBatches(
   request: FetchRequest,
 ): Promise<PartitionData[]> {
   const results = (await api.fetch(context, request)).map(dropEmptyBatches);
+  if (!results.some(isInGap)) return results;
   let freeBytes = request.maxBytes - totalBatchBytes(results.filter((data) => !isInGap(data)));
   for (const [index, read] of request.partitions.entries()) {
     for (let data = results[index]; data !== undefined && isInGap(data); data = results[index]) {

@@ -4,7 +4,7 @@ import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { fetchApi } from '../../../proto/kafka/messages/records.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { Failure } from '../../../proto/model/failure.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
+import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { maxFetchWaitMs } from '../../api/fetch/delayed-fetch.ts';
@@ -17,14 +17,7 @@ import { noTopicId } from '../../api/hosted-partitions.ts';
 import type { RoutingApi } from '../../api/metadata/routing-api.ts';
 import { fetchWithoutEmptyBatches } from './empty-batches.ts';
 import { fetchError } from './errors.ts';
-import {
-  LeaderHints,
-  lookupError,
-  resultReader,
-  toKnownEpoch,
-  toPartitionRef,
-  toTopicRef,
-} from './partitions.ts';
+import { LeaderHints, lookupError, resultReader, toKnownEpoch, toTopicRef } from './partitions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Releasable } from './router.ts';
 
 type Request = RequestOf<typeof fetchApi>;
@@ -49,6 +42,7 @@ const lastServed = new WeakMap<KafkaPeer, PartitionRead>();
 
 export function registerFetch(router: KafkaRouter, api: BrokerApi): void {
   router.register(fetchApi, {
+    releasesSignal: true,
     handle: (context, request) => fetch(api, context, request),
     timeoutMs: (request) => waitMs(request) + diskTimeoutMs,
     fail: (error, { topics }) => ({
@@ -123,7 +117,8 @@ function firstInTurn(reads: readonly PartitionRead[], last: PartitionRead | unde
   );
 }
 
-function rotate<Item>(items: readonly Item[], first: number): Item[] {
+function rotate<Item>(items: readonly Item[], first: number): readonly Item[] {
+  if (first % items.length === 0) return items;
   return items.slice(first).concat(items.slice(0, first));
 }
 
@@ -131,27 +126,29 @@ function planReads(
   routing: RoutingApi,
   { topics, rackId, isolationLevel }: Request,
 ): PlannedRead[] {
-  return topics.flatMap(({ topic, topicId, partitions }) => {
+  const reads: PlannedRead[] = [];
+  for (const { topic, topicId, partitions } of topics) {
     const ref = toTopicRef(topic, topicId);
     const isInternal = routing.isInternal(ref);
-    return partitions.map(
-      ({ partition, fetchOffset, currentLeaderEpoch, partitionMaxBytes }): PlannedRead => {
-        const read = {
-          // A negative offset is below the log start, and fails as out of range.
-          offset: fetchOffset as Offset,
-          leaderEpoch: toKnownEpoch(currentLeaderEpoch),
-          maxBytes: Math.max(1, partitionMaxBytes),
-          readUncommitted: isolationLevel === 0,
-          listsAborts: true,
-          ...toPartitionRef(ref, partition),
-        };
-        const redirectTo = rackId === '' ? undefined : routing.nearbyFollower(read, rackId);
-        if (redirectTo === undefined && !isInternal) return read;
-        // An empty range is authorized and reports the partition's offsets, but reads nothing.
-        return { ...read, endOffset: read.offset, redirectTo, isInternal };
-      },
-    );
-  });
+    for (const { partition, fetchOffset, currentLeaderEpoch, partitionMaxBytes } of partitions) {
+      const read = {
+        topic: ref.topic,
+        topicId: ref.topicId,
+        partition: partition as PartitionNumber,
+        // A negative offset is below the log start, and fails as out of range.
+        offset: fetchOffset as Offset,
+        leaderEpoch: toKnownEpoch(currentLeaderEpoch),
+        maxBytes: Math.max(1, partitionMaxBytes),
+        readUncommitted: isolationLevel === 0,
+        listsAborts: true,
+      };
+      const redirectTo = rackId === '' ? undefined : routing.nearbyFollower(read, rackId);
+      if (redirectTo === undefined && !isInternal) reads.push(read);
+      // An empty range is authorized and reports the partition's offsets, but reads nothing.
+      else reads.push({ ...read, endOffset: read.offset, redirectTo, isInternal });
+    }
+  }
+  return reads;
 }
 
 function partitionResponse(

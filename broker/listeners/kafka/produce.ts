@@ -9,6 +9,7 @@ import {
 } from '../../../proto/kafka/schema.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { PartitionNumber } from '../../../proto/model/ids.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type {
   PartitionWrite,
@@ -23,13 +24,7 @@ import {
   kafkaError,
   produceError,
 } from './errors.ts';
-import {
-  LeaderHints,
-  lookupError,
-  resultReader,
-  toPartitionRef,
-  toTopicRef,
-} from './partitions.ts';
+import { LeaderHints, lookupError, resultReader, toTopicRef } from './partitions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter } from './router.ts';
 import { producerError, toProducerIdentity } from './transactions.ts';
 
@@ -131,14 +126,16 @@ function produce(
   const transactionalId = request.transactionalId ?? undefined;
   const verifyOnly = context.version < firstTv2Version;
   for (const { name, topicId, partitionData } of request.topicData) {
-    const topic = toTopicRef(name, topicId);
+    const ref = toTopicRef(name, topicId);
     outline.push({ name, topicId, partitionCount: partitionData.length });
     for (const { index, records } of partitionData)
       partitions.push({
+        topic: ref.topic,
+        topicId: ref.topicId,
+        partition: index as PartitionNumber,
         data: records,
         transactionalId,
         verifyOnly,
-        ...toPartitionRef(topic, index),
       });
   }
   const pending = api.produce.produce(context, {
@@ -165,12 +162,15 @@ function produce(
 
 /** The part of the request frame from its first batch to its last. */
 function spanOfBatches(writes: readonly { readonly data: Buffer }[]): Buffer {
+  if (writes.length === 1 && writes[0] !== undefined) return writes[0].data;
   const first = writes.find(({ data }) => data.length > 0)?.data;
   const last = writes.findLast(({ data }) => data.length > 0)?.data;
   if (first === undefined || last === undefined) return Buffer.alloc(0);
-  return first === last
-    ? first
-    : Buffer.from(first.buffer, first.byteOffset, last.byteOffset + last.length - first.byteOffset);
+  return Buffer.from(
+    first.buffer,
+    first.byteOffset,
+    last.byteOffset + last.length - first.byteOffset,
+  );
 }
 
 /** With acks=0 there is no response. Only a closed connection makes the client refresh its metadata. */
@@ -191,13 +191,12 @@ async function respond(
   throttleTimeMs: number,
 ): Promise<Response> {
   const nextResult = resultReader((await pending).partitions);
-  const responses = outline.map(({ name, topicId, partitionCount }) => ({
-    name,
-    topicId,
-    partitionResponses: Array.from({ length: partitionCount }, () =>
-      partitionResponse(nextResult(), topicId !== zeroUuid, format),
-    ),
-  }));
+  const responses = outline.map(({ name, topicId, partitionCount }) => {
+    const partitionResponses: PartitionResponse[] = [];
+    while (partitionResponses.length < partitionCount)
+      partitionResponses.push(partitionResponse(nextResult(), topicId !== zeroUuid, format));
+    return { name, topicId, partitionResponses };
+  });
   return { responses, throttleTimeMs, nodeEndpoints: format.hints.endpoints() };
 }
 

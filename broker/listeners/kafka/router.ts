@@ -66,10 +66,17 @@ export interface KafkaHandler<Api extends KafkaApi> {
    * enforce its own timeout, because its signal aborts only when the connection closes.
    */
   readonly isPipelined?: boolean;
+  /**
+   * Promises that nothing listens to the context's signal after the response. The connection's next
+   * request can then reuse the signal, which is expensive to create.
+   */
+  readonly releasesSignal?: boolean;
 }
 
 export interface Route {
   readonly api: KafkaApi;
+  /** Names the API in logs and metrics. */
+  readonly label: string;
   readonly minVersion: number;
   readonly maxVersion: number;
   readonly handler: KafkaHandler<KafkaApi>;
@@ -83,7 +90,7 @@ export class KafkaRouter {
     invariant(!this.#routes.has(api.key), `${api.name} has only one handler`);
     const [minVersion, latest] = api.versions;
     const maxVersion = handler.maxVersion ?? latest;
-    this.#routes.set(api.key, { api, minVersion, maxVersion, handler });
+    this.#routes.set(api.key, { api, label: `Kafka/${api.name}`, minVersion, maxVersion, handler });
   }
 
   find(apiKey: number): Route | undefined {

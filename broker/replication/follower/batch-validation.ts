@@ -1,6 +1,7 @@
 /** A follower's validation of replicated batches: checksums, offsets and epochs (rule B2.9). */
 import { leaderEpoch, type Offset } from '../../../proto/model/offset.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
+import { viewOf } from '../../../proto/records/byte-view.ts';
 import { decodeMarker, isControl } from '../../../proto/records/control-batch.ts';
 import { replacesMarkers, sliceEmptyBatch } from '../../../proto/records/empty-batch.ts';
 import type { EpochHistory, EpochStart } from '../../storage/core/epoch-history.ts';
@@ -41,7 +42,7 @@ export function validateBatches(batches: ReplicatedBatches): ValidatedBatches | 
       const startOffset = isFirst ? batches.baseOffset : batch.baseOffset;
       epochs.push({ epoch: leaderEpoch(epoch), startOffset });
     }
-    const view = bytes.subarray(at, at + batch.byteLength);
+    const view = viewOf(bytes, at, batch.byteLength);
     const start = isFirst ? batches.baseOffset : batch.baseOffset;
     // The leader's compaction may have merged empty batches across this log's end. Trim those.
     if (batch.baseOffset < start && batch.recordCount > 0) return undefined;

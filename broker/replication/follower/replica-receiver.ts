@@ -15,6 +15,7 @@ import {
   type OpenReplica,
   type ReplicaReport,
 } from '../../../proto/generated/highwater/peer/v1/replication.ts';
+import { joinChunks } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
@@ -27,6 +28,7 @@ import type {
 } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
+import { oncePerTick, outputStages } from '../../../proto/runtime/time-slicing.ts';
 import { decodeProducers } from '../../storage/log-metadata.ts';
 import type { OpenResponse, OpenStream, Report } from '../core/effects.ts';
 import type { Replica } from '../replica.ts';
@@ -64,13 +66,18 @@ export class ReplicaReceiver {
   #opens: OpenReplica[] = [];
   #reports = new Map<number, ReplicaReport>();
   #closes: number[] = [];
-  #isScheduled = false;
+  /** Runs after the tick's writes, which usually make a report due before it needs a timer. */
+  readonly #checkSoon: () => void;
+  #isDue = false;
   #hasDelayTimer = false;
   #isClosed = false;
 
   constructor(options: ReplicaReceiverOptions) {
     this.#options = options;
     this.leader = options.leader;
+    this.#checkSoon = oncePerTick(outputStages(options.clock), () =>
+      this.#isDue ? this.#flush() : this.#scheduleDelayed(),
+    );
     this.#link = options.openLink({
       onFrame: (header, payload) => this.#onFrame(header, payload),
       onClose: (reason) => this.#onClose(reason),
@@ -114,8 +121,17 @@ export class ReplicaReceiver {
     if (slot === undefined || slot.stream !== effect.stream) return;
     const { stream, leaderEpoch, logEnd, storedEnd, logStart } = effect;
     const { number } = slot;
-    this.#reports.set(number, { slot: number, stream, leaderEpoch, logEnd, storedEnd, logStart });
-    if (slot.reportedStoredEnd === storedEnd) return this.#scheduleDelayed();
+    const isUnread = !replica.hasReaders;
+    this.#reports.set(number, {
+      slot: number,
+      stream,
+      leaderEpoch,
+      logEnd,
+      storedEnd,
+      logStart,
+      isUnread,
+    });
+    if (slot.reportedStoredEnd === storedEnd) return this.#checkSoon();
     slot.reportedStoredEnd = storedEnd;
     this.#schedule();
   }
@@ -137,16 +153,12 @@ export class ReplicaReceiver {
   }
 
   #schedule(): void {
-    if (this.#isScheduled || this.#isClosed) return;
-    this.#isScheduled = true;
-    this.#options.clock.soon(() => {
-      this.#isScheduled = false;
-      this.#flush();
-    });
+    this.#isDue = true;
+    this.#checkSoon();
   }
 
   #scheduleDelayed(): void {
-    if (this.#hasDelayTimer || this.#isScheduled) return;
+    if (this.#hasDelayTimer) return;
     this.#hasDelayTimer = true;
     this.#options.clock.after(maxReportDelayMs, () => {
       this.#hasDelayTimer = false;
@@ -155,13 +167,13 @@ export class ReplicaReceiver {
   }
 
   #flush(): void {
+    this.#isDue = false;
     if (this.#isClosed) return;
     const all = { open: this.#opens, reports: [...this.#reports.values()], close: this.#closes };
     this.#opens = [];
     this.#reports = new Map();
     this.#closes = [];
-    for (const frame of splitFrames(all))
-      this.#link.send(Buffer.concat(FollowerFrame.encode(frame)));
+    for (const frame of splitFrames(all)) this.#link.send(joinChunks(FollowerFrame.encode(frame)));
   }
 
   #onFrame(header: Buffer, payload: Buffer): void {
@@ -381,18 +393,23 @@ const rejectionCodes = [
 /**
  * Splits at the entry limit. Closes go last, so a slot opened and closed in one tick ends closed.
  */
-function* splitFrames({ open, reports, close }: FollowerFrame): Generator<FollowerFrame> {
+function splitFrames(all: FollowerFrame): FollowerFrame[] {
+  const { open, reports, close } = all;
   const maxEntries = limits.maxLinkFrameEntries;
   const beforeClose = open.length + reports.length;
-  for (let at = 0; at < beforeClose + close.length; at += maxEntries) {
+  const count = beforeClose + close.length;
+  if (count > 0 && count <= maxEntries) return [all];
+  const frames: FollowerFrame[] = [];
+  for (let at = 0; at < count; at += maxEntries) {
     const slice = <Entry>(entries: readonly Entry[], before: number): readonly Entry[] =>
       entries.slice(Math.max(0, at - before), Math.max(0, at + maxEntries - before));
-    yield {
+    frames.push({
       open: slice(open, 0),
       reports: slice(reports, open.length),
       close: slice(close, beforeClose),
-    };
+    });
   }
+  return frames;
 }
 
 const noBytes: Buffer = Buffer.alloc(0);

@@ -32,6 +32,11 @@ export class FeedScheduler {
   /** Bytes read from disk that are in frames the link has not sent yet. */
   #unsentBytes = 0;
 
+  /** Whether `next` has no slot to consider. */
+  get isEmpty(): boolean {
+    return this.#ready.length + this.#awaitingDisk.length === 0;
+  }
+
   add(slot: FeedSlot): void {
     if (slot.markQueued()) this.#ready.push(slot);
   }

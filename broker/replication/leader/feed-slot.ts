@@ -57,6 +57,7 @@ export class FeedSlot implements LogSubscriber {
   #watermarkSent = -1;
   #logStartSent: Offset | undefined;
   #isQueued = false;
+  #isUnread = false;
   /** Records below this offset are subject to the reassignment throttle. */
   #throttledBelow: Offset = offset(0);
   #isAwaitingThrottle = false;
@@ -101,6 +102,11 @@ export class FeedSlot implements LogSubscriber {
       this.#inFlightBytes < windowBytes &&
       this.#nextOffset < this.replica.log.endOffset
     );
+  }
+
+  /** True if there is at most a high watermark to send, for which no reader on the follower waits. */
+  get mayWait(): boolean {
+    return this.#isUnread && !this.hasMore && !this.hasUnsentLogStart;
   }
 
   get needsDisk(): boolean {
@@ -209,7 +215,15 @@ export class FeedSlot implements LogSubscriber {
   }
 
   /** Frees the reported part of the window and passes the report to the core. */
-  onReport({ stream, leaderEpoch: epoch, logEnd, storedEnd, logStart }: ReplicaReport): void {
+  onReport({
+    stream,
+    leaderEpoch: epoch,
+    logEnd,
+    storedEnd,
+    logStart,
+    isUnread,
+  }: ReplicaReport): void {
+    this.#isUnread = isUnread === true;
     const wasFull = this.#inFlightBytes >= windowBytes;
     while ((this.#inFlight.at(0)?.end ?? Infinity) <= logEnd) {
       this.#inFlightBytes -= this.#inFlight.shift()?.bytes ?? 0;

@@ -6,6 +6,9 @@
  * The output of one event-loop tick is coalesced into few frames. The stream's credit limits the
  * bytes in flight, and each partition has its own window so that a slow one cannot use up that
  * credit. Idle partitions cost nothing.
+ *
+ * A frame with only high watermarks would wake the follower a second time for every write. On a busy
+ * stream they wait briefly for the next batches, unless the follower has readers.
  */
 import {
   FollowerFrame,
@@ -15,15 +18,15 @@ import {
   type SlotBatches,
   type SlotWatermark,
 } from '../../../proto/generated/highwater/peer/v1/replication.ts';
-import { retainedOverhead } from '../../../proto/model/buffer-retention.ts';
+import { joinChunks, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
+import { type Clock, DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import { oncePerTick, outputStages } from '../../../proto/runtime/time-slicing.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { OpenResponse, RespondToOpen } from '../core/effects.ts';
@@ -43,6 +46,10 @@ export interface FollowerFeedOptions {
   onClosed(feed: FollowerFeed): void;
 }
 
+const maxWatermarkDelayMs = 25;
+/** A stream is busy if it has sent this many frames of batches within one interval. */
+const busy = { frames: 100, intervalMs: 2_000 };
+
 export class FollowerFeed implements SlotFeed {
   readonly follower: NodeId;
   readonly #options: FollowerFeedOptions;
@@ -51,6 +58,9 @@ export class FollowerFeed implements SlotFeed {
   readonly #scheduler = new FeedScheduler();
   readonly #responses: WireOpenResponse[] = [];
   readonly #schedule: () => void;
+  readonly #watermarkTimer: DeadlineTimer;
+  #interval = { endMs: 0, frames: 0 };
+  #busyUntilMs = 0;
   #hasCredit = true;
   /** Memory that unsent frames retain beyond their own bytes, which the credit does not count. */
   #retainedBytes = 0;
@@ -59,7 +69,8 @@ export class FollowerFeed implements SlotFeed {
   constructor(options: FollowerFeedOptions) {
     this.#options = options;
     this.follower = options.follower;
-    this.#schedule = oncePerTick(options.clock, () => this.#flush());
+    this.#schedule = oncePerTick(outputStages(options.clock), () => this.#flush());
+    this.#watermarkTimer = new DeadlineTimer(options.clock, this.#schedule);
   }
 
   readonly handlers: LinkStreamHandlers = {
@@ -101,7 +112,10 @@ export class FollowerFeed implements SlotFeed {
 
   wake(slot: FeedSlot): void {
     this.#scheduler.add(slot);
-    this.#schedule();
+    if (!slot.mayWait) return this.#schedule();
+    const nowMs = this.#options.clock.now();
+    if (nowMs < this.#busyUntilMs) this.#watermarkTimer.arm(nowMs + maxWatermarkDelayMs);
+    else this.#schedule();
   }
 
   close(): void {
@@ -184,6 +198,7 @@ export class FollowerFeed implements SlotFeed {
 
   #flush(): void {
     while (!this.#isClosed && this.#hasCredit && !this.#retainsTooMuch) {
+      if (this.#responses.length === 0 && this.#scheduler.isEmpty) return;
       const frame = new FeedFrame();
       // Batches must not overtake the response that starts their stream, so add them only if all
       // responses fit. Filling the frame can itself add rejections.
@@ -191,6 +206,7 @@ export class FollowerFeed implements SlotFeed {
       if (this.#responses.length < capacity) this.#fillFrame(frame);
       const responses = this.#responses.splice(0, capacity);
       if (responses.length === 0 && frame.isEmpty) return;
+      if (frame.hasBatches) this.#countFrame();
       const { retainedBytes, fetchedBytes } = frame;
       this.#retainedBytes += retainedBytes;
       this.#hasCredit = frame.send(this.#options.stream, responses, () => {
@@ -198,6 +214,13 @@ export class FollowerFeed implements SlotFeed {
         this.#retainedBytes -= retainedBytes;
       });
     }
+  }
+
+  #countFrame(): void {
+    const nowMs = this.#options.clock.now();
+    if (nowMs >= this.#interval.endMs)
+      this.#interval = { endMs: nowMs + busy.intervalMs, frames: 0 };
+    if (++this.#interval.frames >= busy.frames) this.#busyUntilMs = nowMs + busy.intervalMs;
   }
 
   /** Fills a frame from the ready slots, round-robin. */
@@ -272,6 +295,7 @@ export class FollowerFeed implements SlotFeed {
   #close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#watermarkTimer.cancel();
     for (const number of [...this.#slots.keys()]) this.#closeSlot(number);
     this.#options.onClosed(this);
   }
@@ -298,6 +322,10 @@ class FeedFrame {
 
   get isEmpty(): boolean {
     return this.#entries === 0;
+  }
+
+  get hasBatches(): boolean {
+    return this.#batches.length > 0;
   }
 
   get isFull(): boolean {
@@ -331,7 +359,7 @@ class FeedFrame {
   send(stream: LinkStream, opened: WireOpenResponse[], onSent: () => void): boolean {
     const reads = this.#reads;
     const entries = { opened, batches: this.#batches, watermarks: this.#watermarks };
-    return stream.send(Buffer.concat(LeaderFrame.encode(entries)), this.#payload, () => {
+    return stream.send(joinChunks(LeaderFrame.encode(entries)), this.#payload, () => {
       for (const read of reads) read.release();
       onSent();
     });

@@ -159,7 +159,7 @@ export class ProducerState {
     const isOpen = this.#isOpen(batch.producerId);
     if (batch.producerEpoch > entry.epoch)
       return isOpen ? reject('CONCURRENT_TRANSACTIONS') : checkSequence([], batch);
-    const verdict = checkSequence(entry.batches(), batch);
+    const verdict = entry.isContinuedBy(batch) ? append : checkSequence(entry.batches(), batch);
     const isOutside = isOpen && verdict.kind === 'append' && !belongsToTransaction(batch);
     return isOutside ? reject('INVALID_TRANSACTION_STATE') : verdict;
   }
@@ -423,6 +423,17 @@ class KnownProducer {
     this.#ring[at + 1] = batch.lastSequence;
     this.#ring[at + 2] = batch.baseOffset;
     this.#ring[at + 3] = batch.lastOffset;
+  }
+
+  /** Recognizes the usual batch without allocating: the next in sequence, and like no remembered one. */
+  isContinuedBy({ baseSequence }: ProducerBatch): boolean {
+    const ring = this.#ring;
+    const count = Math.min(this.#count, ringSize);
+    for (let index = 0; index < count; index++)
+      if (ring[index * fieldsPerBatch] === baseSequence) return false;
+    return (
+      count > 0 && ring[((this.#count - 1) % ringSize) * fieldsPerBatch + 1] === baseSequence - 1
+    );
   }
 
   /** Marks the batches from `firstOffset` on as aborted. */

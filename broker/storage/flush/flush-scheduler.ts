@@ -9,6 +9,7 @@
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import { outputStages } from '../../../proto/runtime/time-slicing.ts';
 import { type FlushShare, planFlush } from '../core/flush-plan.ts';
 import type { FlushJournal, JournaledLog } from './flush-journal.ts';
 import { type FlushLatency } from './flush-latency.ts';
@@ -69,7 +70,7 @@ export class FlushScheduler {
     if (this.#isRunning || this.#hasFailed) return;
     this.#isRunning = true;
     // Start at the end of the event-loop tick, so that all its writes share a round.
-    this.#options.clock.soon(() => void this.#run());
+    outputStages(this.#options.clock).soon(() => void this.#run());
   }
 
   async #run(): Promise<void> {

@@ -150,8 +150,10 @@ export class LogReader {
           onEnd,
         };
         const selection = selectBatches(chunk.bytes, count, search);
-        if (selection.kind === 'batches')
-          return { ...selection.read, release: () => chunk.release() };
+        if (selection.kind === 'batches') {
+          const { buffers, bytes, endOffset } = selection.read;
+          return { buffers, bytes, endOffset, release: () => chunk.release() };
+        }
         chunk.release();
         if (selection.kind === 'none') return emptyRead(request.from);
         // Not even the first requested batch fit, so retry with a larger chunk.

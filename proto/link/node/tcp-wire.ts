@@ -2,6 +2,7 @@
 import type { OnReadOpts, Socket } from 'node:net';
 import type { Clock } from '../../runtime/clock.ts';
 import { slotOf } from '../../runtime/node/connection-limits.ts';
+import { writeChunks } from '../../runtime/node/node-socket.ts';
 import type { Wire, WireCloseReason, WireHandlers } from '../wire.ts';
 
 /** Read size when no large payload is being filled. */
@@ -68,17 +69,7 @@ export class TcpWire implements Wire {
   }
 
   write(parts: readonly Uint8Array[], written: () => void): void {
-    const socket = this.#socket;
-    const done = (error?: Error | null): void => {
-      if (error === undefined || error === null) written();
-    };
-    const last = parts.length - 1;
-    if (last > 0) socket.cork();
-    parts.forEach((part, index) => {
-      if (index === last) socket.write(part, done);
-      else socket.write(part);
-    });
-    if (last > 0) socket.uncork();
+    writeChunks(this.#socket, parts, written);
   }
 
   end(): void {

@@ -3,7 +3,7 @@
  * and again in each later slice that continues the same activity. It reads the ordinary clock, since
  * CPU time would cost a system call per request.
  */
-import { carryCharge } from '../../runtime/activity.ts';
+import { carryCharge, whenCallbackEnds } from '../../runtime/activity.ts';
 import type { Clock } from '../../runtime/clock.ts';
 
 interface TimeAccount {
@@ -12,7 +12,6 @@ interface TimeAccount {
 
 /** A longer stretch is probably a pause of the process. */
 const maxChargeMs = 500;
-const resolved = Promise.resolve();
 
 export class Stopwatch {
   readonly #clock: Clock;
@@ -29,7 +28,7 @@ export class Stopwatch {
     this.#account = account;
     this.#sinceMs = nowMs;
     carryCharge({ resume: () => this.start(account), stop: () => this.stop() });
-    if (!this.#isStopQueued) void resolved.then(this.#stopAfterMicrotasks);
+    if (!this.#isStopQueued) whenCallbackEnds(this.#onCallbackEnded);
     this.#isStopQueued = true;
   }
 
@@ -40,9 +39,6 @@ export class Stopwatch {
     carryCharge(undefined);
     return nowMs;
   }
-
-  /** A `nextTick` callback that a microtask queues runs when no microtask is left. */
-  readonly #stopAfterMicrotasks = (): void => process.nextTick(this.#onCallbackEnded);
 
   readonly #onCallbackEnded = (): void => {
     this.#isStopQueued = false;

@@ -2,8 +2,9 @@
  * Decides which writes to make synchronously on the event loop.
  *
  * Dispatching a write to the thread pool wakes two threads, and costs the event loop as much as
- * copying 100 KiB into the page cache. A single busy file amortizes that over all batches that
- * arrived during its previous write. With hundreds of active files, every batch pays it.
+ * copying 100 KiB into the page cache. Small writes are therefore always made inline. With larger
+ * ones, a single busy file amortizes the cost over all batches that arrived during its previous write,
+ * but with hundreds of active files, every batch pays it.
  *
  * A buffered write rarely blocks, but it can when the kernel throttles writers or the file system's
  * journal is full. That stalls the whole node, so slow writes suspend inlining for a long time.
@@ -14,6 +15,8 @@
 import { totalLength } from '../../model/buffer-retention.ts';
 import type { Clock } from '../clock.ts';
 
+/** Writes up to this size are inlined however few files are active. */
+const smallBytes = 64 * 1024;
 /** Many files are active if more than this many writes lie between two writes to the same file. */
 const minWriteDistance = 32;
 /** The allowed average duration. A single write can take longer if the process is preempted. */
@@ -43,8 +46,10 @@ export class InlineWrites {
 
   /** `distance` is the difference in sequence numbers from the file's previous write. */
   allows(buffers: readonly Uint8Array[], distance: number): boolean {
-    if (distance <= minWriteDistance || this.#clock.now() < this.#cooldownUntilMs) return false;
-    return totalLength(buffers) <= this.#maxBytes;
+    const bytes = totalLength(buffers);
+    if (bytes > this.#maxBytes || (bytes > smallBytes && distance <= minWriteDistance))
+      return false;
+    return this.#clock.now() >= this.#cooldownUntilMs;
   }
 
   /** Runs an allowed write and records its duration, even if it fails. */

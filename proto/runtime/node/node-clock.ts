@@ -3,9 +3,10 @@
  * fire, which would end a chain of heartbeats for good.
  */
 
-import { readFileSync } from 'node:fs';
+import { openSync, readSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
+import { Queue } from '../../model/queue.ts';
 import { bindActivity } from '../activity.ts';
 import type { Clock, Timer } from '../clock.ts';
 
@@ -19,7 +20,32 @@ export const nodeClock: Clock = {
   soon: (callback) => {
     setImmediate(bindActivity(callback));
   },
+  stage: (callback) => {
+    stages.push(callback);
+    scheduleStages();
+  },
 };
+
+/** A follower has the longest chain: write, report, send. Longer ones continue in the next tick. */
+const maxStageDepth = 3;
+const stages = new Queue<() => void>();
+let areStagesScheduled = false;
+
+function scheduleStages(): void {
+  if (areStagesScheduled || stages.length === 0) return;
+  areStagesScheduled = true;
+  nodeClock.soon(runStages);
+}
+
+function runStages(): void {
+  try {
+    for (let depth = 0; depth < maxStageDepth; depth++)
+      for (let left = stages.length; left > 0; left--) stages.shift()?.();
+  } finally {
+    areStagesScheduled = false;
+    scheduleStages();
+  }
+}
 
 /** Delays of at least this length get 1 ms extra, to avoid re-arming a timer that fired early. */
 const coarseMs = 20;
@@ -40,10 +66,16 @@ function startTimer(dueMs: number, callback: () => void): Timer {
   return { cancel: () => clearTimeout(timer) };
 }
 
+/** Stays open, because a busy node reads it fifty times a second. */
+let schedulerStats: number | undefined;
+const statsBuffer = Buffer.alloc(32);
+
 /** The thread's CPU time on Linux. Elsewhere it is that of the process, which is an upper bound. */
 export function threadCpuMs(): number {
   try {
-    const nanoseconds = Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'utf8'), 10);
+    schedulerStats ??= openSync('/proc/thread-self/schedstat', 'r');
+    const length = readSync(schedulerStats, statsBuffer, 0, statsBuffer.length, 0);
+    const nanoseconds = Number.parseInt(statsBuffer.toString('latin1', 0, length), 10);
     if (nanoseconds > 0) return nanoseconds / 1e6;
   } catch {
     // The file does not exist, or the process is out of file descriptors.

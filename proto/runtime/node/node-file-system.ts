@@ -266,6 +266,7 @@ const isLarge = (buffer: Uint8Array): boolean => buffer.length >= tinyBytes;
  * are left out, which results in a short write.
  */
 export function coalesceForWritev(buffers: readonly Uint8Array[]): readonly Uint8Array[] {
+  if (buffers.length === 1 && buffers[0]?.length !== 0) return buffers;
   if (buffers.length <= maxVectors && buffers.every(isLarge)) return buffers;
   const coalesced: Uint8Array[] = [];
   let tiny: Uint8Array[] = [];

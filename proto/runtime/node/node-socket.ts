@@ -11,31 +11,40 @@ export function attachSocket<Handlers extends SocketHandlers>(
   open: (socket: ByteSocket) => Handlers,
 ): Handlers {
   const isVerified = socket instanceof TLSSocket && socket.authorized;
-  const uncork = (): void => socket.uncork();
+  let isPaused = false;
   const handlers = open({
     remote: formatRemoteAddress(socket),
     certificateSubject: isVerified ? formatSubject(socket.getPeerCertificate()) : undefined,
-    write(chunks, onWritten) {
-      // Responses that complete together, as after a flush, share one system call.
-      if (socket.writableCorked === 0) {
-        socket.cork();
-        process.nextTick(uncork);
-      }
-      const onDone = (error?: Error | null): void => {
-        if (!error) onWritten();
-      };
-      chunks.forEach((chunk, index) => {
-        socket.write(chunk, index === chunks.length - 1 ? onDone : undefined);
-      });
+    write: (chunks, onWritten) => writeChunks(socket, chunks, onWritten),
+    setPaused(shouldPause) {
+      if (shouldPause === isPaused) return;
+      isPaused = shouldPause;
+      if (isPaused) socket.pause();
+      else socket.resume();
     },
-    setPaused: (isPaused) => void (isPaused ? socket.pause() : socket.resume()),
     close: () => void socket.destroy(),
   });
   socket.on('data', (chunk: Buffer) => handlers.onBytes(chunk));
   socket.on('error', () => socket.destroy());
   socket.once('close', () => handlers.onClose());
-  socket.resume();
+  if (!isPaused) socket.resume();
   return handlers;
+}
+
+/** Writes the chunks with one system call. Calls `onWritten` unless the write fails. */
+export function writeChunks(
+  socket: Socket,
+  chunks: readonly Uint8Array[],
+  onWritten: () => void,
+): void {
+  const onDone = (error?: Error | null): void => {
+    if (!error) onWritten();
+  };
+  const last = chunks.length - 1;
+  if (last > 0) socket.cork();
+  for (let index = 0; index <= last; index++)
+    socket.write(chunks[index] as Uint8Array, index === last ? onDone : undefined);
+  if (last > 0) socket.uncork();
 }
 
 interface DialOptions extends Address {

@@ -392,7 +392,7 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/core/producer-state.ts',
-        find: 'const verdict = checkSequence(entry.batches(), batch);',
+        find: 'const verdict = entry.isContinuedBy(batch) ? append : checkSequence(entry.batches(), batch);',
         replace: `const checked = checkSequence(entry.batches(), batch);
           const verdict = checked.kind === 'reject' ? append : checked;`,
       },

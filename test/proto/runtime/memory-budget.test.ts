@@ -23,6 +23,21 @@ describe('MemoryBudget', () => {
     expect([budget.used, call.connectionUsed]).toEqual([0, 0]);
   });
 
+  it('gives no share to the thousands of connections and principals that have come and gone', () => {
+    const budget = new MemoryBudget(10);
+    const call = budget.open('a', { name: 'alice' });
+    call.charge(3);
+    for (let index = 0; index < 5_000; index++) {
+      const passing = budget.open(`b${index}`, {
+        name: index % 2 === 0 ? 'alice' : `user${index}`,
+      });
+      passing.charge(1);
+      expect(call.fairShare).toBe(0.5);
+      passing.close();
+    }
+    expect([call.fairShare, call.connectionUsed, budget.used]).toEqual([1, 3, 3]);
+  });
+
   it('resolves a lazy connection ID once, on first use', () => {
     let lookups = 0;
     const call = new MemoryBudget().open(() => `a${lookups++}`);

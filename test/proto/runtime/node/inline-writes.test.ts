@@ -19,19 +19,30 @@ describe('synchronous fast path for file writes on a real disk', () => {
       for (const handle of [file, ...files]) await handle.close();
       await dispose();
     });
-    for (const handle of [file, ...files]) handle.tryWriteInline?.(small, 0);
+    for (const handle of [file, ...files]) handle.tryWriteInline?.([Buffer.alloc(maxBytes + 1)], 0);
     return { file, path: `${root}/0` };
   }
 
   test.each([
     { which: 'a small write among many files', count: 40, maxBytes: 6, isInline: true },
-    { which: 'a small write among few files', count: 10, maxBytes: 6, isInline: false },
-    { which: 'a large write among many files', count: 40, maxBytes: 5, isInline: false },
+    { which: 'a small write among few files', count: 10, maxBytes: 6, isInline: true },
+    { which: 'a write above the limit', count: 40, maxBytes: 5, isInline: false },
   ])('$which is written synchronously: $isInline', async ({ count, maxBytes, isInline }) => {
     const { file, path } = await openFiles(count, maxBytes);
     expect(file.tryWriteInline?.(small, 0)).toBe(isInline ? 6 : 0);
     expect(readFileSync(path, 'utf8')).toBe(isInline ? 'inline' : '');
   });
+
+  test.each([
+    { count: 40, written: 100_000 },
+    { count: 10, written: 0 },
+  ])(
+    'writes $written of 100000 bytes synchronously among $count files',
+    async ({ count, written }) => {
+      const { file } = await openFiles(count, 100_000);
+      expect(file.tryWriteInline?.([Buffer.alloc(100_000)], 0)).toBe(written);
+    },
+  );
 
   test('returns 0 on failure and leaves the error to the asynchronous write', async () => {
     const { file, path } = await openFiles(40, 6, 'read');

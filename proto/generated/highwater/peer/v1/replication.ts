@@ -119,6 +119,8 @@ export interface ReplicaReport {
   readonly stream: number;
   /** The durable log start offset. */
   readonly logStart: Offset;
+  /** Nothing reads from this replica, so a new high watermark may wait for the next batches. */
+  readonly isUnread?: boolean | undefined;
 }
 
 export const ReplicaReport = {
@@ -129,6 +131,7 @@ export const ReplicaReport = {
     if (message.storedEnd !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.storedEnd);
     if (message.stream !== 0) writeVarint64(writer.uint32(40), 'uint64', message.stream);
     if (message.logStart !== 0) writeVarint64(writer.uint32(48), 'uint64', message.logStart);
+    if (message.isUnread !== undefined) writer.uint32(56).bool(message.isUnread);
     return writer;
   },
   encode(message: ReplicaReport): readonly Uint8Array[] {
@@ -141,6 +144,7 @@ export const ReplicaReport = {
     let storedEnd_: Offset | undefined = undefined;
     let stream_: number = 0;
     let logStart_: Offset = 0 as Offset;
+    let isUnread_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -150,11 +154,12 @@ export const ReplicaReport = {
         case 32: storedEnd_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'stored_end'), 'stored_end'); break;
         case 40: stream_ = readVarint64(reader, 'uint64', 'stream'); break;
         case 48: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
+        case 56: isUnread_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { slot: slot_, leaderEpoch: leaderEpoch_, logEnd: logEnd_, storedEnd: storedEnd_, stream: stream_, logStart: logStart_ };
+    return { slot: slot_, leaderEpoch: leaderEpoch_, logEnd: logEnd_, storedEnd: storedEnd_, stream: stream_, logStart: logStart_, isUnread: isUnread_ };
   },
   decode(bytes: Uint8Array): ReplicaReport {
     return decodeMessage('ReplicaReport', bytes, (reader) => ReplicaReport.read(reader, reader.len));
