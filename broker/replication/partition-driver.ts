@@ -579,6 +579,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
       case 'resign':
         return controller.resign(this, effect.leaderEpoch);
       case 'transfer-ready':
+        this.#notifyFollowers(); // Sends a high watermark that was waiting for more batches.
         return controller.transferReady(this, effect.successor, effect.leaderEpoch);
       case 'event':
         if (effect.event.event === 'became-leader') this.#beginEpoch(effect.event.leaderEpoch);

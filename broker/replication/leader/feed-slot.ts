@@ -104,8 +104,13 @@ export class FeedSlot implements LogSubscriber {
     );
   }
 
-  /** True if there is at most a high watermark to send, for which no reader on the follower waits. */
+  /**
+   * True if there is at most a high watermark to send, and the follower has no use for it yet. The
+   * next leader needs it, because below min ISR it could not advance its own.
+   */
   get mayWait(): boolean {
+    const { role } = this.replica.state;
+    if (role.kind === 'leader' && role.transfer !== undefined) return false;
     return this.#isUnread && !this.hasMore && !this.hasUnsentLogStart;
   }
 

@@ -3,6 +3,7 @@ import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { outputStages } from '../../../proto/runtime/time-slicing.ts';
 import {
   createNodeRuntime,
   type NodeRuntime,
@@ -120,6 +121,9 @@ class PausableClock implements Clock {
   soon(callback: () => void): void {
     this.#clock.soon(() => this.#call(callback));
   }
+
+  readonly stage = (callback: () => void): void =>
+    outputStages(this.#clock).soon(() => this.#call(callback));
 
   hold(): void {
     this.#isHeld = true;

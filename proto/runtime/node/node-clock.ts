@@ -7,7 +7,7 @@ import { openSync, readSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
 import { Queue } from '../../model/queue.ts';
-import { bindActivity } from '../activity.ts';
+import { bindActivity, endCharge } from '../activity.ts';
 import type { Clock, Timer } from '../clock.ts';
 
 /** The longest delay that `setTimeout` supports. A longer one would fire immediately. */
@@ -21,7 +21,7 @@ export const nodeClock: Clock = {
     setImmediate(bindActivity(callback));
   },
   stage: (callback) => {
-    stages.push(callback);
+    stages.push(bindActivity(callback));
     scheduleStages();
   },
 };
@@ -34,13 +34,17 @@ let areStagesScheduled = false;
 function scheduleStages(): void {
   if (areStagesScheduled || stages.length === 0) return;
   areStagesScheduled = true;
-  nodeClock.soon(runStages);
+  setImmediate(runStages);
 }
 
 function runStages(): void {
   try {
     for (let depth = 0; depth < maxStageDepth; depth++)
-      for (let left = stages.length; left > 0; left--) stages.shift()?.();
+      for (let left = stages.length; left > 0; left--) {
+        stages.shift()?.();
+        // The next stage may work for another principal.
+        endCharge();
+      }
   } finally {
     areStagesScheduled = false;
     scheduleStages();

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { Stopwatch } from '../../../../proto/rpc/grpc/stopwatch.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { outputStages, yieldToEventLoop } from '../../../../proto/runtime/time-slicing.ts';
 import { clockConformance } from '../clock.conformance.ts';
@@ -12,6 +13,22 @@ describe('nodeClock', () => {
         check();
       }),
   }));
+
+  it('charges each output stage to the principal that scheduled it, if any', async () => {
+    let nowMs = 0;
+    const stopwatch = new Stopwatch({ ...nodeClock, now: () => nowMs });
+    const charged = { alice: 0, bob: 0 };
+    const work = (ms: number): void => outputStages(nodeClock).soon(() => (nowMs += ms));
+    stopwatch.start({ charge: (ms) => (charged.alice += ms) });
+    work(1);
+    stopwatch.start({ charge: (ms) => (charged.bob += ms) });
+    work(10);
+    stopwatch.stop();
+    work(100);
+    await yieldToEventLoop(nodeClock);
+    stopwatch.stop();
+    expect(charged).toEqual({ alice: 1, bob: 10 });
+  });
 
   it('runs a chain of three output stages in one tick, and yields before a fourth', async () => {
     const stages = outputStages(nodeClock);
