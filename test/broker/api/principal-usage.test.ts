@@ -38,7 +38,6 @@ describe('a request-time quota', { tags: 'slow' }, () => {
 
   it('holds back only its principal, on both protocols, until it is removed', async () => {
     const { quotas } = node.root.admin;
-    await using grpc = await node.connect({ user: 'shop', password });
     using shop = await kafkaAs('shop');
     using hr = await kafkaAs('hr');
     using root = await kafkaAs('root');
@@ -52,13 +51,16 @@ describe('a request-time quota', { tags: 'slow' }, () => {
     const response = await shop.send(metadataApi, 12, { topics, allowAutoTopicCreation: false });
     expect(response.throttleTimeMs).toBe(1_000);
 
+    // It connects only now, or its metadata updates would have used up the quota before that request.
+    const callGrpc = async (): Promise<void> => {
+      await using grpc = await node.connect({ user: 'shop', password });
+      await grpc.admin.describeCluster();
+    };
     let served = 0;
-    const held = [isServed(shop), grpc.admin.describeCluster()].map((call) =>
-      call.then(() => served++),
-    );
+    const held = [isServed(shop), callGrpc()].map((call) => call.then(() => served++));
     await expect
       .poll(() => node.running.broker?.traffic.quotas.delayedMs.request)
-      .toBeGreaterThan(0);
+      .toBeGreaterThan(1_000);
     expect([await isServed(hr), await isServed(root), served]).toEqual([true, true, 0]);
     await quotas.delete('User:*');
     await Promise.all(held);
