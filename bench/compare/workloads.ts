@@ -54,5 +54,5 @@ export const workloadNotes = {
   quiet: '500 keyed records/s of 200 bytes, no linger, timed from producer to consumer',
   busy: '40,000 records/s of 1 KiB, timed from producer to consumer',
   costs:
-    "of all three nodes, per Produce or Fetch request; io_calls are the kernel's count of read and write calls; heap_bytes exclude the contents of buffers",
+    "of all three nodes, per Produce or Fetch request; io_calls are the kernel's count of read and write calls; heap_bytes exclude the contents of buffers; stolen_cpu_ms is the time per round for which a virtual machine's host withheld its CPUs",
 } satisfies Record<WorkloadName | 'costs', string>;

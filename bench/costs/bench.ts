@@ -45,7 +45,10 @@ export const costsBench: Bench = {
       for (const key of comparedFigures.map((figure) => `${row}_${figure}`))
         rounds.addRatio(`${key}_vs_baseline`, key, `baseline_${key}`);
     }
-    return { ...rounds.summarize(), parity: { client: driverNote, ...workloadNotes } };
+    return {
+      ...rounds.summarize(),
+      parity: { node_flags: 'none', client: driverNote, ...workloadNotes },
+    };
   },
 };
 

@@ -36,6 +36,11 @@ export function cpuSecondsOf(pid: number): number {
   return (Number(fields[userField]) + Number(fields[systemField])) / ticksPerSecond;
 }
 
+/** CPU seconds that a virtual machine has been ready to run while its host ran something else. */
+export function stolenCpuSeconds(): number {
+  return Number(/^cpu +(?:\d+ ){7}(\d+)/.exec(readProc('stat'))?.[1]) / ticksPerSecond;
+}
+
 /** The system calls with which a process has read or written files and sockets since its start. */
 export function ioCallsOf(pid: number): number {
   const [, reads, writes] = /^syscr: (\d+)\nsyscw: (\d+)$/m.exec(readProc(`${pid}/io`)) ?? [];

@@ -6,7 +6,7 @@ import type {
   ProcessClusterOptions,
 } from '../../broker/testing/process-cluster.ts';
 import type { Figures } from './figures.ts';
-import { cpuSecondsOf, ioCallsOf } from './machine.ts';
+import { cpuSecondsOf, ioCallsOf, stolenCpuSeconds } from './machine.ts';
 
 interface HeapUsage {
   readonly allocatedBytes: number;
@@ -52,7 +52,9 @@ export async function measureCosts<Result extends { requests: number; records: n
     nodes.reduce((sum, { pid }) => sum + read(pid), 0);
   await readHeaps?.();
   const [cpuBefore, callsBefore] = [total(cpuSecondsOf), total(ioCallsOf)];
+  const stolenBefore = stolenCpuSeconds();
   const result = await run();
+  const stolenMs = 1e3 * (stolenCpuSeconds() - stolenBefore);
   const cpuMicros = 1e6 * (total(cpuSecondsOf) - cpuBefore);
   const calls = total(ioCallsOf) - callsBefore;
   const heaps = await readHeaps?.();
@@ -61,6 +63,7 @@ export async function measureCosts<Result extends { requests: number; records: n
     cpu_us_per_record: cpuMicros / records,
     cpu_us_per_request: cpuMicros / requests,
     io_calls_per_request: calls / requests,
+    stolen_cpu_ms: stolenMs,
     ...(heaps && {
       heap_bytes_per_request: heaps.reduce((sum, heap) => sum + heap.allocatedBytes, 0) / requests,
       longest_gc_ms: Math.max(...heaps.map(({ longestPauseMs }) => longestPauseMs)),
