@@ -168,20 +168,16 @@ export class RecordSource {
       return undefined;
     }
     const { batch, cursor, epoch } = current;
-    let item = nextRecord(batch.place, cursor);
-    while (item !== undefined && owned.wasFinished(cursor.offset, epoch)) {
-      owned.deliver(cursor.offset, epoch, nowMs);
-      owned.finish(owned.tracker, cursor.offset);
-      item = nextRecord(batch.place, cursor);
+    for (let item = nextRecord(batch.place, cursor); item; item = nextRecord(batch.place, cursor)) {
+      const { offset } = cursor;
+      const wasFinished = owned.wasFinished(offset, epoch);
+      owned.deliver(offset, epoch, nowMs);
+      if (!wasFinished) return { item, owned, tracker: owned.tracker, offset, first: offset };
+      owned.finish(owned.tracker, offset);
     }
-    if (item === undefined) {
-      this.#batch = undefined;
-      if (this.#chunk !== undefined) this.#chunk.batchIndex++;
-      return undefined;
-    }
-    const { offset } = cursor;
-    owned.deliver(offset, epoch, nowMs);
-    return { item, owned, tracker: owned.tracker, offset, first: offset };
+    this.#batch = undefined;
+    if (this.#chunk !== undefined) this.#chunk.batchIndex++;
+    return undefined;
   }
 
   /** The current chunk's partition, or undefined if it was closed, paused or moved since. */

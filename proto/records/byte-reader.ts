@@ -32,7 +32,11 @@ export class ByteReader {
       this.at = at + 1;
       return (first >>> 1) ^ -(first & 1);
     }
-    return this.longVarint(first & 0x7f, at + 1);
+    // Lengths up to 8 KiB take two bytes.
+    const second = at + 1 < this.end ? (this.bytes[at + 1] as number) : 0;
+    if (second === 0 || second >= 0x80) return this.longVarint(first & 0x7f, at + 1);
+    this.at = at + 2;
+    return (((first & 0x7f) >>> 1) | (second << 6)) ^ -(first & 1);
   }
 
   /** A zigzag varlong: 64 bits, at most 10 bytes, in its shortest form, and a safe integer. */
