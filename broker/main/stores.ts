@@ -61,6 +61,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
       tailCacheBytes: memory.tailCacheBytes,
       maxUnstoredBytes: memory.maxUnstoredBytes,
       maxUnstoredBytesPerLog: memory.maxUnstoredBytesPerLog,
+      maxInlineReadBytes: config.inlineReadBytes,
       ...runtime.logLimits,
     },
     configOf: (key) => topicLogConfig(findTopic(key.topicId)),

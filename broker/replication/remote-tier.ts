@@ -11,6 +11,8 @@ export interface ReadRange {
   readonly below: Offset;
   /** If set, the result lists the aborted transactions, and `below` must not exceed the LSO. */
   readonly isCommitted?: boolean;
+  /** Allows a synchronous read from the page cache, whose memory the caller must account for. */
+  readonly mayReadInline?: boolean;
 }
 
 /** A batch's first undeleted offset and its largest timestamp. */

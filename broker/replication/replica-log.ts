@@ -283,11 +283,11 @@ export class ReplicaLog implements LogListener {
   /** Like `borrow`, but never waits for remote storage. */
   borrowLocal(
     from: Offset,
-    { maxBytes, below, isCommitted }: ReadRange,
+    { maxBytes, below, isCommitted, mayReadInline }: ReadRange,
   ): CommittedRead | Promise<CommittedRead> {
     try {
       const source = isCommitted === true ? this.#log.transactions : this.#log;
-      const found = source.read({ from, maxBytes, upTo: below });
+      const found = source.read({ from, maxBytes, upTo: below, mayReadInline });
       return found instanceof Promise ? found.catch(this.corruptFiles.rethrow) : found;
     } catch (error) {
       // Retention may have deleted the offset since the read was decided.

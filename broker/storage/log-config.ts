@@ -41,6 +41,8 @@ export interface LogLimits {
   readonly tailCacheBytes: number;
   /** The total size of the free read buffers that are kept for reuse. */
   readonly maxPooledReadBytes: number;
+  /** The bytes that may be read from the page cache on the event loop in one tick. */
+  readonly maxInlineReadBytes: number;
   /** Unused files kept open. Above this, the least recently used one is closed. */
   readonly maxIdleHandles: number;
   /** Above this many loaded logs, each holding a file open, quiet ones are unloaded promptly. */
@@ -80,6 +82,7 @@ export const defaultLogLimits: LogLimits = {
   maxUnstoredBytes: 128 * MiB,
   tailCacheBytes: 64 * MiB,
   maxPooledReadBytes: 8 * MiB,
+  maxInlineReadBytes: 8 * MiB,
   maxIdleHandles: 256,
   maxLoadedLogs: 2_048,
   maxProducersPerLog: 100_000,

@@ -191,6 +191,11 @@ const definitions = {
     256 * KiB,
     'Writes up to this size bypass the thread pool; above 64 KiB, only while many logs are written in turn. 0 disables this.',
   ),
+  'inline-read-bytes': define(
+    bytes(0, 64 * MiB),
+    8 * MiB,
+    'Fetches read up to this much per tick from the page cache without the thread pool. Needs Linux. 0 disables this.',
+  ),
   'memory-bytes': define(
     bytes(64 * MiB, TiB),
     256 * MiB,
@@ -448,7 +453,6 @@ export function parseAddress(text: string): Address {
 /** Converts values that have already been validated against their definitions. */
 function toConfig(text: (name: SettingName) => string) {
   const number = (name: SettingName) => Number(text(name));
-  const path = (name: SettingName) => (text(name) === '' ? undefined : text(name));
   const address = (name: SettingName) => (text(name) === '' ? undefined : parseAddress(text(name)));
   const bucket = text('remote-storage');
   return {
@@ -472,6 +476,7 @@ function toConfig(text: (name: SettingName) => string) {
     shutdownMs: number('shutdown-ms'),
     diskStallMs: number('disk-stall-ms'),
     inlineWriteBytes: number('inline-write-bytes'),
+    inlineReadBytes: number('inline-read-bytes'),
     memoryBytes: number('memory-bytes'),
     diskReserveBytes: number('disk-reserve-bytes'),
     retentionCheckMs: number('retention-check-ms'),
@@ -493,6 +498,18 @@ function toConfig(text: (name: SettingName) => string) {
       retentionMs: number('backup-retention-ms'),
     },
     logLevel: text('log-level') as 'debug' | 'info' | 'warn' | 'error' | 'silent',
+    ...toSecurityConfig(text),
+    console: text('console') as 'auto' | 'on' | 'off',
+    consoleRequiresCertificate: text('console-client-auth') === 'required',
+    consoleReadOnly: text('console-read-only') === 'true',
+    insecureListen: text('insecure-listen') === 'true',
+    described: describeSettings(text),
+  };
+}
+
+function toSecurityConfig(text: (name: SettingName) => string) {
+  const path = (name: SettingName) => (text(name) === '' ? undefined : text(name));
+  return {
     tlsCert: path('tls-cert'),
     tlsKey: path('tls-key'),
     tlsCa: path('tls-ca'),
@@ -507,13 +524,8 @@ function toConfig(text: (name: SettingName) => string) {
     saslMechanisms: saslMechanisms.filter((name) =>
       text('sasl-mechanisms').split(',').includes(name),
     ),
-    saslSessionMs: number('sasl-session-ms'),
+    saslSessionMs: Number(text('sasl-session-ms')),
     oidc: parseOidc(text),
-    console: text('console') as 'auto' | 'on' | 'off',
-    consoleRequiresCertificate: text('console-client-auth') === 'required',
-    consoleReadOnly: text('console-read-only') === 'true',
-    insecureListen: text('insecure-listen') === 'true',
-    described: describeSettings(text),
   };
 }
 

@@ -1,7 +1,7 @@
 /**
- * CRC-32C (Castagnoli). The default native package reaches 4 to 5 GB/s. `aws-crt` is four times as
- * fast and is used if installed, but is too large to be a dependency. A bundled client that has
- * neither falls back to JavaScript.
+ * CRC-32C (Castagnoli). `@node-rs/crc32` reaches 4 to 5 GB/s. `aws-crt` is four times as fast, but is
+ * large, so the client-only package leaves it out. A bundled client that has neither falls back to
+ * JavaScript.
  */
 import { requireNative } from './native-packages.ts';
 

@@ -42,6 +42,11 @@ export interface FileHandle {
   /** Reads up to `target.length` bytes at `position`. Returns the count, or 0 at end of file. */
   read(target: Uint8Array, position: number): Promise<number>;
   /**
+   * Reads synchronously, as far as that needs no disk access, and returns the byte count. Never throws.
+   * After a short count, read again with `read`, which reports any error and the end of the file.
+   */
+  tryReadInline?(target: Uint8Array, position: number): number;
+  /**
    * Writes the buffers consecutively at `position` and returns the byte count. The write may be
    * short without an error, for example on a full disk, so prefer `writeAll`.
    */

@@ -112,6 +112,29 @@ export function oncePerTick(scheduler: Scheduler, task: () => void): () => void 
   };
 }
 
+/** Limits the work that all callers together do on the event loop in one tick. */
+export class TickAllowance {
+  readonly #scheduleRenewal: () => void;
+  #remaining: number;
+
+  constructor(scheduler: Scheduler, perTick: number) {
+    this.#remaining = perTick;
+    this.#scheduleRenewal = oncePerTick(scheduler, () => {
+      this.#remaining = perTick;
+    });
+  }
+
+  /** Negative once the last piece of work has exceeded the allowance. */
+  get remaining(): number {
+    return this.#remaining;
+  }
+
+  spend(amount: number): void {
+    this.#remaining -= amount;
+    this.#scheduleRenewal();
+  }
+}
+
 /** Returns a function that collects items, and runs `task` for each at the end of the tick. */
 export function batchPerTick<Item>(
   scheduler: Scheduler,

@@ -61,6 +61,7 @@ export const clusterGoals: readonly string[] = [
   'log-tail-truncated',
   'disk-full',
   'segment read while serving',
+  'segment read from the page cache',
   'tight tailCacheBytes',
   'tight maxWriteBytes',
   'tight maxPooledReadBytes',

@@ -248,7 +248,7 @@ export class PartitionReader {
     const below = this.#isOnLastBatch || endOffset > range.upTo ? range.upTo : endOffset;
     const maxBytes = Math.min(softBytes, this.maxBytes);
     const remote = this.#remote;
-    const wanted = { maxBytes, below, isCommitted: this.#isCommitted };
+    const wanted = { maxBytes, below, isCommitted: this.#isCommitted, mayReadInline: true };
     const known = prefetched ?? remote?.tryRead(range.from, wanted);
     if (known instanceof Promise) return { kind: 'downloading', done: known };
     const stored = known ?? this.replica.log.borrowLocal(range.from, wanted);
@@ -274,7 +274,8 @@ export class PartitionReader {
       listAborts(read),
     );
     const records = read.endOffset - range.from;
-    return { kind: 'batches', data, read, records, isFromDisk: known !== undefined };
+    const isFromDisk = known !== undefined || !this.replica.log.isInMemory(range.from);
+    return { kind: 'batches', data, read, records, isFromDisk };
   }
 
   /** The bucket may hold transactions even if this replica's log has never seen one. */

@@ -128,7 +128,12 @@ function copyDeclarations(): void {
 function clientManifest(): object {
   const { version, license, engines, dependencies, optionalDependencies, peerDependencies } =
     readManifest('.');
-  const peers = ['@opentelemetry/api', 'aws-crt'];
+  // The client never reads files, and the faster checksums are six times its size.
+  const { koffi: _, 'aws-crt': fastChecksums, ...codecs } = optionalDependencies;
+  const peers = {
+    '@opentelemetry/api': peerDependencies['@opentelemetry/api'],
+    'aws-crt': fastChecksums,
+  };
   return {
     name: 'highwater-client',
     version,
@@ -141,10 +146,12 @@ function clientManifest(): object {
     exports: { '.': './index.js', './package.json': './package.json' },
     optionalDependencies: {
       '@node-rs/crc32': dependencies['@node-rs/crc32'],
-      ...optionalDependencies,
+      ...codecs,
     },
-    peerDependencies: Object.fromEntries(peers.map((name) => [name, peerDependencies[name]])),
-    peerDependenciesMeta: Object.fromEntries(peers.map((name) => [name, { optional: true }])),
+    peerDependencies: peers,
+    peerDependenciesMeta: Object.fromEntries(
+      Object.keys(peers).map((name) => [name, { optional: true }]),
+    ),
   };
 }
 

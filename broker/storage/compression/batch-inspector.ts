@@ -14,7 +14,7 @@ import { type BatchHeader } from '../../../proto/records/batch-header.ts';
 import { isCompressionLoaded } from '../../../proto/records/compression/codecs.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
-import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { TickAllowance, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import {
   type CompressionJob,
   compressRecords,
@@ -51,22 +51,23 @@ export class BatchInspector {
   readonly #worker: InspectionWorker;
   readonly #clock: Clock;
   readonly #workerQueue: FairSemaphore;
-  readonly #renewAllowance: () => void;
-  #allowance = { ...bytesPerTick };
+  readonly #allowances: Record<keyof typeof bytesPerTick, TickAllowance>;
 
   constructor(clock: Clock, worker = sameThread) {
     this.#clock = clock;
     this.#worker = worker;
     this.#workerQueue = new FairSemaphore(clock, 1);
-    this.#renewAllowance = oncePerTick(clock, () => {
-      this.#allowance = { ...bytesPerTick };
-    });
+    this.#allowances = {
+      parse: new TickAllowance(clock, bytesPerTick.parse),
+      decompress: new TickAllowance(clock, bytesPerTick.decompress),
+      compress: new TickAllowance(clock, bytesPerTick.compress),
+    };
   }
 
   /** Also spreads uncompressed batches over ticks, because a caller that reads from the cache never yields. */
   async inspect(job: InspectionJob, principal: string): Promise<Inspection> {
-    while (this.#allowance.parse <= 0) await yieldToEventLoop(this.#clock);
-    this.#spend('parse', job.header.byteLength);
+    while (this.#allowances.parse.remaining <= 0) await yieldToEventLoop(this.#clock);
+    this.#allowances.parse.spend(job.header.byteLength);
     return this.tryInline(job) ?? this.inspectInWorker(job, principal);
   }
 
@@ -83,7 +84,7 @@ export class BatchInspector {
     const { compression, byteLength } = job.header;
     if (compression === 0) return inspectBatch(job);
     if (
-      this.#allowance.decompress <= 0 ||
+      this.#allowances.decompress.remaining <= 0 ||
       byteLength > maxInlineCompressedBytes ||
       !isCompressionLoaded(compression)
     )
@@ -91,7 +92,7 @@ export class BatchInspector {
     const result = inspectBatch(job, maxInlineUncompressedBytes);
     const outputBytes =
       result.kind === 'valid' ? result.uncompressedBytes : maxInlineUncompressedBytes;
-    this.#spend('decompress', setupBytes + byteLength + outputBytes);
+    this.#allowances.decompress.spend(setupBytes + byteLength + outputBytes);
     return result.kind === 'error' && result.code === 'RECORD_TOO_LARGE' ? undefined : result;
   }
 
@@ -109,18 +110,13 @@ export class BatchInspector {
 
   /** Returns undefined if this tick's allowance does not cover the job, or if there is no such codec. */
   tryCompressInline(job: CompressionJob): Buffer | undefined {
-    if (job.bytes.length > this.#allowance.compress) return undefined;
-    this.#spend('compress', Math.max(KiB, job.bytes.length));
+    if (job.bytes.length > this.#allowances.compress.remaining) return undefined;
+    this.#allowances.compress.spend(Math.max(KiB, job.bytes.length));
     return compressRecords(job);
   }
 
   /** Rejects if the worker fails. */
   compressInWorker(job: CompressionJob, principal: string): Promise<Buffer | undefined> {
     return this.#workerQueue.run(principal, () => this.#worker.compress(job));
-  }
-
-  #spend(work: keyof typeof bytesPerTick, bytes: number): void {
-    this.#allowance[work] -= bytes;
-    this.#renewAllowance();
   }
 }

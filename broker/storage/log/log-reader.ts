@@ -2,8 +2,8 @@
  * Reads whole batches from segment files. Every returned batch is verified first, and corruption
  * fails the read with CORRUPT_LOG (rule B5.4).
  *
- * The reader remembers where recent reads ended, so a sequential consumer needs no index lookup and
- * gets read-ahead.
+ * The reader remembers where recent reads ended, so a sequential consumer needs no index lookup. Its
+ * reads run on the event loop while they hit the page cache, and get read-ahead once they do not.
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import {
@@ -34,6 +34,8 @@ export interface ReadRequest {
   readonly maxBytes: number;
   /** Only batches that lie entirely below this offset are returned. */
   readonly upTo: Offset;
+  /** Allows a synchronous read from the page cache, whose memory the caller must account for. */
+  readonly mayReadInline?: boolean | undefined;
 }
 
 export interface LogRead {
@@ -51,8 +53,10 @@ export interface LogRead {
 
 const maxCachedPositions = 16;
 const minReadAheadBytes = 256 * 1024;
+/** Apart from its bytes, an inline read costs about as much as reading this many more. */
+const inlineOverheadBytes = 16 * 1024;
 
-type ReaderContext = Pick<LogContext, 'handles' | 'buffers'>;
+type ReaderContext = Pick<LogContext, 'handles' | 'buffers' | 'inlineReads'>;
 
 /** A live view of a log's epoch history, and of the truncations that can change it. */
 export interface EpochSource {
@@ -72,6 +76,8 @@ export class LogReader {
   #positionsVersion = 0;
   /** Keeps a read that started before an invalidation from caching a stale position. */
   #invalidations = 0;
+  /** Whether the last inline read hit the page cache, in which case read-ahead would be wasted. */
+  #isCached = false;
 
   constructor(context: ReaderContext, segments: SegmentSet, log: EpochSource) {
     this.#context = context;
@@ -94,6 +100,45 @@ export class LogReader {
   /** Reads from a single segment. The caller continues with another read. */
   read(request: ReadRequest): Promise<LogRead> {
     return this.segments.retryIfSwapped(() => this.#read(request));
+  }
+
+  /**
+   * Continues an earlier read synchronously, if the page cache holds the batches. Returns undefined
+   * in every other case, and leaves it to `read` to report any corruption.
+   */
+  tryReadInline(request: ReadRequest): LogRead | undefined {
+    const start = this.#positions.get(request.from);
+    if (start === undefined || !this.#mayReadInline || this.#readAhead.has(start)) return undefined;
+    const segment = this.segments.floor(request.from);
+    if (segment?.baseOffset !== start.segmentBase) return undefined;
+    const onEnd = (end: LogPosition): void => this.#remember(segment, end);
+    const search = { start, request, epochs: this.#log.epochs, onEnd };
+    return this.#readInline(segment, search, alignRead(segment, start, request.maxBytes));
+  }
+
+  get #mayReadInline(): boolean {
+    return (
+      this.#context.inlineReads.remaining > 0 &&
+      this.#positionsVersion === this.segments.version &&
+      !this.segments.isSwapping &&
+      !this.#log.isTruncating
+    );
+  }
+
+  #readInline(segment: Segment, search: BatchSearch, length: number): LogRead | undefined {
+    const { handles, buffers, inlineReads } = this.#context;
+    const { position } = search.start;
+    const handle = handles.peek(segment.path);
+    if (handle === undefined || length <= 0 || position + length > segment.bytes) return undefined;
+    const chunk = buffers.acquire(length);
+    this.#isCached = handle.tryReadInline?.(chunk.bytes, position) === length;
+    if (this.#isCached) inlineReads.spend(length + inlineOverheadBytes);
+    const selection = this.#isCached ? selectBatches(chunk.bytes, length, search) : undefined;
+    if (selection?.kind === 'batches') return borrowedRead(selection, chunk);
+    chunk.release();
+    // The first batch is larger than the requested size.
+    if (selection?.kind === 'more') return this.#readInline(segment, search, selection.needed);
+    return undefined;
   }
 
   async #read(request: ReadRequest): Promise<LogRead> {
@@ -125,7 +170,7 @@ export class LogReader {
     const onEnd = (end: LogPosition): void => {
       if (invalidations !== this.#invalidations) return;
       this.#remember(segment, end);
-      if (isSequential) this.#prefetch(lease, segment, { end, wanted });
+      if (isSequential && !this.#isCached) this.#prefetch(lease, segment, { end, wanted });
     };
     const reading = this.#readAhead.take(start);
     let prefetched = reading === undefined ? undefined : await reading;
@@ -142,19 +187,12 @@ export class LogReader {
             },
           ));
         prefetched = undefined;
-        const search = {
-          start,
-          request,
-          segment,
-          epochs: this.#epochsSince(generation),
-          onEnd,
-        };
+        const search = { start, request, epochs: this.#epochsSince(generation), onEnd };
         const selection = selectBatches(chunk.bytes, count, search);
-        if (selection.kind === 'batches') {
-          const { buffers, bytes, endOffset } = selection.read;
-          return { buffers, bytes, endOffset, release: () => chunk.release() };
-        }
+        if (selection.kind === 'batches') return borrowedRead(selection, chunk);
         chunk.release();
+        if (selection.kind === 'corrupt')
+          throw corruptionError(segment, selection.position, selection.reason);
         if (selection.kind === 'none') return emptyRead(request.from);
         // Not even the first requested batch fit, so retry with a larger chunk.
         const left = segment.bytes - start.position;
@@ -256,6 +294,10 @@ export function readFromMemory(batches: readonly LogBatch[], from: Offset): LogR
   };
 }
 
+function borrowedRead({ batches, endOffset }: SelectedBatches, chunk: PooledBuffer): LogRead {
+  return { buffers: [batches], bytes: batches.length, endOffset, release: chunk.release };
+}
+
 function releaseNothing(): void {
   // These buffers do not come from the pool.
 }
@@ -264,37 +306,53 @@ interface BatchSearch {
   /** The position of the chunk's first batch. */
   readonly start: LogPosition;
   readonly request: ReadRequest;
-  readonly segment: Segment;
   /** Used to verify each batch's leader epoch, which its checksum does not cover. */
   readonly epochs: EpochHistory;
   /** Called with the end of the selected batches, before their checksums are verified. */
   readonly onEnd: (end: LogPosition) => void;
 }
 
+interface SelectedBatches {
+  readonly kind: 'batches';
+  readonly batches: Buffer;
+  readonly endOffset: Offset;
+}
+
+interface Corruption {
+  readonly kind: 'corrupt';
+  readonly position: number;
+  readonly reason: string;
+}
+
 /** `more`: the chunk must be `needed` bytes long to hold the next batch. */
 type Selection =
-  | { readonly kind: 'batches'; readonly read: Omit<LogRead, 'release'> }
+  | SelectedBatches
+  | Corruption
   | { readonly kind: 'none' }
   | { readonly kind: 'more'; readonly needed: number };
 
 /** Selects and verifies the requested batches within the first `end` bytes of a chunk. */
 function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selection {
-  const { start, request, segment } = search;
+  const { start, request } = search;
   let nextOffset = start.offset;
   let epoch = -1;
   let at = 0;
   let from: number | undefined;
   const selected: BatchHeader[] = [];
+  /** A bad checksum in an earlier batch is reported first. */
+  const corrupt = (reason: string): Corruption =>
+    findCorruption(chunk, selected, search) ?? {
+      kind: 'corrupt',
+      position: start.position + at,
+      reason,
+    };
   while (at < end) {
     const header = readBatchHeader(chunk, at, end);
     if (header.kind === 'torn') {
       if (from === undefined) return { kind: 'more', needed: at + header.bytesNeeded };
       break;
     }
-    if (header.kind === 'error') {
-      verifyBatches(chunk, selected, search);
-      throw corruptionError(segment, start.position + at, header.reason);
-    }
+    if (header.kind === 'error') return corrupt(header.reason);
     const isRequested = header.lastOffset >= request.from;
     // An offset that does not continue the log is corruption, even if it lies beyond `upTo`.
     const isNext = from !== undefined || header.baseOffset === nextOffset;
@@ -302,10 +360,7 @@ function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selecti
     if (from !== undefined && at + header.byteLength - from > request.maxBytes) break;
     // Checksums are verified later, and only for the batches that are returned.
     const reason = checkBatch(chunk, header, { nextOffset, epoch, checkCrc: false });
-    if (reason !== undefined) {
-      verifyBatches(chunk, selected, search);
-      throw corruptionError(segment, start.position + at, reason);
-    }
+    if (reason !== undefined) return corrupt(reason);
     if (isRequested) {
       from ??= at;
       selected.push(header);
@@ -317,18 +372,24 @@ function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selecti
   if (from === undefined) return { kind: 'none' };
   const { segmentBase, position } = start;
   search.onEnd({ offset: nextOffset, segmentBase, position: position + at });
-  verifyBatches(chunk, selected, search);
-  const read = { buffers: [chunk.subarray(from, at)], bytes: at - from, endOffset: nextOffset };
-  return { kind: 'batches', read };
+  const batches = chunk.subarray(from, at);
+  return (
+    findCorruption(chunk, selected, search) ?? { kind: 'batches', batches, endOffset: nextOffset }
+  );
 }
 
-/** Verifies checksums and epochs. Runs before a later error is thrown, so the first one wins. */
-function verifyBatches(chunk: Buffer, selected: readonly BatchHeader[], search: BatchSearch): void {
-  const { segment, start, epochs } = search;
+/** Verifies checksums and epochs, and returns the first failure. */
+function findCorruption(
+  chunk: Buffer,
+  selected: readonly BatchHeader[],
+  { start, epochs }: BatchSearch,
+): Corruption | undefined {
   for (const header of selected) {
     const reason = crcMatches(chunk, header) ? checkEpoch(header, epochs) : 'checksum mismatch';
-    if (reason !== undefined) throw corruptionError(segment, start.position + header.at, reason);
+    if (reason !== undefined)
+      return { kind: 'corrupt', position: start.position + header.at, reason };
   }
+  return undefined;
 }
 
 /** A buffer whose first `count` bytes were read from a segment. */
@@ -366,6 +427,10 @@ class ReadAhead {
     this.#chunks.set(key, { bytes, read: read().catch(() => undefined) });
     const [oldest] = this.#chunks.keys();
     if (this.#chunks.size > maxPrefetchesPerLog && oldest !== undefined) this.#drop(oldest);
+  }
+
+  has(start: LogPosition): boolean {
+    return this.#chunks.size > 0 && this.#chunks.has(positionKey(start));
   }
 
   /** Transfers the chunk that begins at `start` to the caller, if there is one. */

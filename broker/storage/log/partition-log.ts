@@ -470,8 +470,10 @@ export class PartitionLog {
     const { from, maxBytes, upTo } = request;
     if (from < this.logStartOffset || from > this.#logEndOffset) throw outOfRange(from, this);
     if (from >= upTo || from === this.#logEndOffset) return emptyRead(from);
-    if (!this.#tail.contains(from)) return this.#readFromDisk(request);
-    return readFromMemory(this.#tail.read(from, maxBytes, upTo), from);
+    if (this.#tail.contains(from))
+      return readFromMemory(this.#tail.read(from, maxBytes, upTo), from);
+    const inline = request.mayReadInline === true ? this.#tryReadInline(request) : undefined;
+    return inline ?? this.#readFromDisk(request);
   }
 
   /** Whether a read at this offset is served from the tail cache. */
@@ -509,6 +511,14 @@ export class PartitionLog {
     return byteCounts.run(async () =>
       countBytesBetween(handles, await this.#loadForRead(), from, to),
     );
+  }
+
+  #tryReadInline({ from, maxBytes, upTo }: ReadRequest): LogRead | undefined {
+    const segments = this.#files.loaded;
+    if (segments === undefined) return undefined;
+    this.#scheduleCheckpoint(this);
+    const written = { from, maxBytes, upTo: lower(upTo, this.#writer.writtenEnd) };
+    return this.#files.readerFor(segments).tryReadInline(written);
   }
 
   async #readFromDisk(request: ReadRequest): Promise<LogRead> {

@@ -7,7 +7,7 @@
 export interface PooledBuffer {
   readonly bytes: Buffer;
   /** Returns the buffer to the pool, after which it must not be used. Idempotent. */
-  release(): void;
+  readonly release: () => void;
 }
 
 /** Sizes are rounded up to a power of two, so that similar reads share buffers. */

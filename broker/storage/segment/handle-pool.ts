@@ -17,7 +17,9 @@ export interface HandleLease {
 
 interface PooledHandle {
   readonly path: string;
-  opening: Promise<FileHandle>;
+  readonly opening: Promise<FileHandle>;
+  /** Set once `opening` has resolved. */
+  handle: FileHandle | undefined;
   leases: number;
 }
 
@@ -40,12 +42,20 @@ export class HandlePool {
     this.#idle.delete(pooled);
     pooled.leases++;
     try {
-      return this.#createLease(pooled, await pooled.opening);
+      pooled.handle = await pooled.opening;
+      return this.#createLease(pooled, pooled.handle);
     } catch (error) {
       // The shared open may have failed only because it did not create the file.
       if (mode === 'create' && known !== undefined) return this.lease(path, mode);
       throw error;
     }
+  }
+
+  /** Returns the file's handle if it is open. Without a lease, it may only be used synchronously. */
+  peek(path: string): FileHandle | undefined {
+    const pooled = this.#open.get(path);
+    if (pooled !== undefined && this.#idle.delete(pooled)) this.#idle.add(pooled);
+    return pooled?.handle;
   }
 
   #createLease(pooled: PooledHandle, handle: FileHandle): HandleLease {
@@ -101,7 +111,7 @@ export class HandlePool {
   }
 
   #openFile(path: string, mode: 'write' | 'create'): PooledHandle {
-    const pooled = { path, opening: this.#fs.open(path, mode), leases: 0 };
+    const pooled = { path, opening: this.#fs.open(path, mode), handle: undefined, leases: 0 };
     this.#open.set(path, pooled);
     pooled.opening.catch(() => {
       // Another may have been opened at this path meanwhile.

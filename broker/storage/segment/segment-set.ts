@@ -180,6 +180,11 @@ export class SegmentSet {
     return true;
   }
 
+  /** True while the files may not match the segments. */
+  get isSwapping(): boolean {
+    return this.#pendingSwap !== undefined;
+  }
+
   /** Runs `lookup`, and repeats it if a swap overlapped it. */
   async retryIfSwapped<Found>(lookup: () => Promise<Found>): Promise<Found> {
     for (;;) {

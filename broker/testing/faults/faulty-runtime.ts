@@ -188,6 +188,8 @@ class KillableFileSystem {
     this.#open.add(handle);
     return {
       read: (target, position) => this.#run(() => handle.read(target, position)),
+      tryReadInline: (target, position) =>
+        this.#isEnded ? 0 : (handle.tryReadInline?.(target, position) ?? 0),
       write: (buffers, position) => this.#run(() => handle.write(buffers, position)),
       tryWriteInline: (buffers, position) =>
         this.#isEnded ? 0 : (handle.tryWriteInline?.(buffers, position) ?? 0),

@@ -18,6 +18,7 @@ import {
 import { lockFile } from './directory-lock.ts';
 import { InlineWrites } from './inline-writes.ts';
 import { nodeClock } from './node-clock.ts';
+import { readCached } from './page-cache.ts';
 
 interface NodeFileSystemOptions {
   /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
@@ -179,6 +180,10 @@ class NodeFileHandle implements FileHandle {
     return this.#call<number>('read', (descriptor, done) => {
       fs.read(descriptor, target, 0, target.length, position, done);
     });
+  }
+
+  tryReadInline(target: Uint8Array, position: number): number {
+    return this.#descriptor === undefined ? 0 : readCached(this.#descriptor, target, position);
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<number> {

@@ -226,6 +226,11 @@ export class SimNode {
     this.disk = disk;
     this.storage = storage;
     this.disk.allowsInlineWrite = () => this.id % 2 === 0;
+    this.disk.allowsInlineRead = () => {
+      const isCached = this.id % 2 === 1;
+      if (isCached) this.#world.reach('segment read from the page cache');
+      return isCached;
+    };
     this.disk.latency = ({ kind, path }) => {
       if (path.includes('journal')) this.#reachJournal(kind);
       if (kind === 'read' && path.endsWith('.log') && this.running !== undefined)

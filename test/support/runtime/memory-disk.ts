@@ -52,6 +52,8 @@ export class MemoryDisk {
   latency: DiskLatency | undefined;
   /** Decides whether `tryWriteInline` succeeds. Only consulted while no faults are active. */
   allowsInlineWrite: (() => boolean) | undefined;
+  /** Decides whether `tryReadInline` succeeds, on the same condition. */
+  allowsInlineRead: (() => boolean) | undefined;
   /** Bytes of all visible files. Kept by the mounts. */
   usedBytes = 0;
   /** Paths of held locks, each with a token of its holder. */
@@ -350,6 +352,13 @@ class MemoryFileHandle implements FileHandle {
     const { maxBytes, isSkipped } = await this.#begin('read', target.length, position);
     if (isSkipped) return 0;
     return this.#opened.file.read(target.subarray(0, maxBytes), position);
+  }
+
+  tryReadInline(target: Uint8Array, position: number): number {
+    const disk = this.#disk;
+    if (this.#isClosed || this.#fileSystem.isEnded) return 0;
+    if (!disk.faults.isEmpty || disk.allowsInlineRead?.() !== true) return 0;
+    return this.#opened.file.read(target, position);
   }
 
   async write(buffers: readonly Uint8Array[], position: number): Promise<number> {

@@ -74,9 +74,9 @@ function batchAt(baseOffset: number, fill = baseOffset): Buffer {
   return batch({ baseOffset, payload: largePayload, fill });
 }
 
-async function uncachedLog(count: number): Promise<LogWorld> {
+async function uncachedLog(count: number, maxInlineReadBytes = 1e9): Promise<LogWorld> {
   const world = new LogWorld();
-  world.limits = { reserveBytes: 0, tailCacheBytes: 0, checkpointMs: 100_000 };
+  world.limits = { reserveBytes: 0, tailCacheBytes: 0, checkpointMs: 100_000, maxInlineReadBytes };
   await world.start();
   const log = await world.create();
   for (let at = 0; at < count; at++) log.append([batchAt(at)]);
@@ -330,6 +330,71 @@ describe('LogReader read-ahead', () => {
     for (const from of [50, 52]) await readAndSettle(world, from);
     world.disk.faults.add(onOperation('read'), failWith('EIO'));
     expect((await readAndSettle(world, 54)).endOffset).toBe(56);
+  });
+});
+
+describe('LogReader inline reads', () => {
+  /** Returns a log whose files are in the page cache, and whose first two batches have been read. */
+  async function cachedLog(count: number, maxInlineReadBytes?: number) {
+    const world = await uncachedLog(count, maxInlineReadBytes);
+    world.disk.allowsInlineRead = () => true;
+    const log = world.log();
+    const read = (from: number, maxBytes = twoBatchesBytes) =>
+      log.read({ from: offset(from), maxBytes, upTo: log.logEndOffset, mayReadInline: true });
+    await world.run(Promise.resolve(read(0)));
+    return { world, log, read };
+  }
+
+  function expectInline(found: LogRead | Promise<LogRead>, ...expected: Buffer[]): void {
+    if (found instanceof Promise) throw new Error('the read was not synchronous');
+    expect(concatRead(found).equals(Buffer.concat(expected))).toBe(true);
+  }
+
+  it('serve a sequential reader without the thread pool', async () => {
+    const { world, read } = await cachedLog(8);
+    const reads = world.disk.countOf('read');
+    expectInline(read(2), batchAt(2), batchAt(3));
+    expectInline(read(4, 1), batchAt(4));
+    await world.settle();
+    expect(world.disk.countOf('read')).toBe(reads);
+  });
+
+  it('give way to the thread pool and read-ahead when the page cache misses', async () => {
+    const { world, read } = await cachedLog(8);
+    expectInline(read(2), batchAt(2), batchAt(3));
+    world.disk.allowsInlineRead = () => false;
+    const reads = world.disk.countOf('read');
+    expect(await world.run(Promise.resolve(read(4)))).toMatchObject({ endOffset: 6 });
+    await world.settle();
+    expect(world.disk.countOf('read')).toBe(reads + 2);
+  });
+
+  it('stop at the allowance of a tick, and resume in the next', async () => {
+    const { world, read } = await cachedLog(10, largePayload);
+    expectInline(read(2), batchAt(2), batchAt(3));
+    const overAllowance = read(4);
+    expect(overAllowance).toBeInstanceOf(Promise);
+    await world.run(Promise.resolve(overAllowance));
+    await world.settle();
+    expectInline(read(6), batchAt(6), batchAt(7));
+  });
+
+  it('never return a corrupt batch', async () => {
+    const { world, read } = await cachedLog(4);
+    flipBit(world.disk, firstSegment, 8 * (3 * batchAt(0).length - 1));
+    await expect(world.run(Promise.resolve(read(2)))).rejects.toMatchObject({
+      code: 'CORRUPT_LOG',
+    });
+  });
+
+  it('forget their position when the log is truncated', async () => {
+    const { world, log, read } = await cachedLog(4);
+    await world.run(log.truncateTo(offset(1), { keepCopy: false }));
+    const replacements = [1, 2].map((baseOffset) => batch({ baseOffset, payload: 100 }));
+    log.append(replacements);
+    await world.settle();
+    const found = await world.run(Promise.resolve(read(2)));
+    expect(found.buffers).toEqual(replacements.slice(1));
   });
 });
 

@@ -1,4 +1,5 @@
 /** Applies random operations to the logs of one directory, checking each against the model. */
+import type { ReadRequest } from '../../../../broker/storage/log/log-reader.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
@@ -24,6 +25,8 @@ export class RandomizedLogRun implements LogRun {
   /** Counts the scenarios reached, so that tests can verify their coverage. */
   readonly reached = new Map<string, number>();
   readonly sequences = new ProducerSequences();
+  /** The position of each log's sequential consumer. */
+  readonly #consumed = new Map<LogModel, number>();
   #fill = 0;
   readonly logs: number;
   readonly #isKeyed: boolean; // Records have keys and are compacted.
@@ -41,6 +44,7 @@ export class RandomizedLogRun implements LogRun {
     const scale = random.below(4);
     world.disk.latency = () => latency.below(10) * scale * 0.1;
     if (seed % 4 === 0) world.disk.allowsInlineWrite = () => latency.below(4) > 0;
+    if (seed % 4 === 1) world.disk.allowsInlineRead = () => latency.below(8) > 0;
     world.stores.flushMs = scale * random.below(20) * 0.3;
   }
 
@@ -120,8 +124,27 @@ export class RandomizedLogRun implements LogRun {
     const from = model.logStart + this.random.below(model.end - model.logStart);
     const upTo = from + this.random.below(model.end - from + 1);
     const maxBytes = 1 + this.random.below(2000);
-    const reading = log.read({ from: offset(from), maxBytes, upTo: offset(upTo) });
-    this.count(reading instanceof Promise ? 'read from files' : 'read from memory');
+    await this.#checkRead(log, model, { from: offset(from), maxBytes, upTo: offset(upTo) });
+    if (this.world.disk.allowsInlineRead !== undefined) await this.#consume(log, model, maxBytes);
+  }
+
+  /** Continues where the log's consumer stopped, which may be before a truncation or a compaction. */
+  async #consume(log: PartitionLog, model: LogModel, maxBytes: number): Promise<void> {
+    const position = this.#consumed.get(model) ?? 0;
+    const from = offset(
+      position >= model.logStart && position < model.end ? position : model.logStart,
+    );
+    const request = { from, maxBytes, upTo: offset(model.end), mayReadInline: true };
+    this.#consumed.set(model, await this.#checkRead(log, model, request));
+  }
+
+  /** Returns the offset to read next. */
+  async #checkRead(log: PartitionLog, model: LogModel, request: ReadRequest): Promise<number> {
+    const { from, upTo } = request;
+    const reading = log.read(request);
+    if (reading instanceof Promise) this.count('read from files');
+    else
+      this.count(log.isInMemory(from) || reading.bytes === 0 ? 'read from memory' : 'read inline');
     const read = await this.world.run(Promise.resolve(reading));
     check(
       read.endOffset <= Math.max(upTo, from),
@@ -129,13 +152,14 @@ export class RandomizedLogRun implements LogRun {
     );
     if (model.isCompacted) {
       model.checkCompacted(Buffer.concat(read.buffers), from, read.endOffset);
-      return;
+      return read.endOffset;
     }
     const isSame = Buffer.concat(read.buffers).equals(model.bytesOf(from, read.endOffset));
     check(isSame, () => `the bytes from ${from} to ${read.endOffset}`);
     const first = model.batches.find((batch) => batch.endOffset > from);
     if (first !== undefined && first.endOffset <= upTo)
       check(read.bytes > 0, () => `a batch at ${from} is read`);
+    return read.endOffset;
   }
 
   /** Compacts to completion, or crashes at a random step. */

@@ -35,6 +35,7 @@ export function expectReached(reached: ReadonlyMap<string, number>): void {
     'disk full',
     'reserve kept',
     'bad batch found',
+    'read inline',
     'misplaced batch found',
     'damage reported',
     'retained',
