@@ -11,6 +11,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   failover: async () => (await import('./failover/bench.ts')).failoverBench,
   tiered: async () => (await import('./tiered/bench.ts')).tieredBench,
   locks: async () => (await import('./locks/bench.ts')).locksBench,
+  mirror: async () => (await import('./mirror/bench.ts')).mirrorBench,
   partitions: async () => (await import('./partitions/bench.ts')).partitionsBench,
   produce: async () => (await import('./produce/bench.ts')).produceBench,
   bullmq: async () => (await import('./queues/bullmq-bench.ts')).bullmqBench,

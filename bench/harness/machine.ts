@@ -54,6 +54,11 @@ export function rssAnonMegabytes(pid: number): number {
   return (kilobytes * 1024) / 1e6;
 }
 
+/** The most memory that a process has had resident, in MB. */
+export function peakRssMegabytes(pid: number): number {
+  return (Number(/^VmHWM:\s+(\d+) kB$/m.exec(readProc(`${pid}/status`))?.[1]) * 1024) / 1e6;
+}
+
 /** MB that a process has read from storage since its start. Page cache hits do not count. */
 export function diskReadMegabytes(pid: number): number {
   return Number(/^read_bytes: (\d+)$/m.exec(readProc(`${pid}/io`))?.[1]) / 1e6;

@@ -1,6 +1,6 @@
 /**
- * `npm run peers`: builds the load driver, and installs Kafka, NATS and BullMQ unless they are there.
- * Needs Go, Maven and Java 17. Exits with 1 if a step fails.
+ * `npm run peers`: builds the load driver, and installs Kafka, MirrorMaker, NATS and BullMQ unless they
+ * are there. Needs Go, Maven and Java 17. Exits with 1 if a step fails.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,27 +12,30 @@ import {
   driverSource,
   kafkaJars,
   kafkaVersion,
+  mirrorMakerJars,
   natsServer,
   natsVersion,
   peersPath,
 } from './locations.ts';
 
-/** Maven needs a project file in order to copy a full class path. */
-const kafkaProject = `<project xmlns="http://maven.apache.org/POM/4.0.0">
+/** Returns an installer for some of Kafka's artifacts, with their whole class path. */
+function installJars(target: string, ...artifacts: readonly string[]): (workPath: string) => void {
+  const dependencies = artifacts.map(
+    (artifact) =>
+      `<dependency><groupId>org.apache.kafka</groupId><artifactId>${artifact}</artifactId><version>${kafkaVersion}</version></dependency>`,
+  );
+  // Maven needs a project file in order to copy a full class path.
+  const project = `<project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>peers</groupId><artifactId>kafka</artifactId><version>1</version>
-  <dependencies>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafkaVersion}</version></dependency>
-    <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>${kafkaVersion}</version></dependency>
-  </dependencies>
-</project>
-`;
-
-function installKafka(workPath: string): void {
-  writeFileSync(join(workPath, 'pom.xml'), kafkaProject);
-  const jars = join(workPath, 'jars');
-  run('mvn', ['-q', '-B', 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`], workPath);
-  renameSync(jars, kafkaJars);
+  <dependencies>${dependencies.join('')}</dependencies>
+</project>`;
+  return (workPath) => {
+    writeFileSync(join(workPath, 'pom.xml'), project);
+    const jars = join(workPath, 'jars');
+    run('mvn', ['-q', '-B', 'dependency:copy-dependencies', `-DoutputDirectory=${jars}`], workPath);
+    renameSync(jars, target);
+  };
 }
 
 function installNats(workPath: string): void {
@@ -69,7 +72,16 @@ function run(
 const peers = [
   // The source may have changed, and Go's cache makes a rebuild quick.
   { name: driverProgram, isInstalled: false, install: buildDriver },
-  { name: `Kafka ${kafkaVersion}`, isInstalled: existsSync(kafkaJars), install: installKafka },
+  {
+    name: `Kafka ${kafkaVersion}`,
+    isInstalled: existsSync(kafkaJars),
+    install: installJars(kafkaJars, 'kafka_2.13', 'kafka-tools'),
+  },
+  {
+    name: `MirrorMaker ${kafkaVersion}`,
+    isInstalled: existsSync(mirrorMakerJars),
+    install: installJars(mirrorMakerJars, 'connect-mirror', 'connect-runtime'),
+  },
   { name: `NATS ${natsVersion}`, isInstalled: existsSync(natsServer), install: installNats },
   { name: `BullMQ ${bullmqVersion}`, isInstalled: existsSync(bullmqPath), install: installBullMq },
 ];

@@ -19,6 +19,7 @@ export const peersPath =
   process.env['BENCH_PEERS'] ?? fileURLToPath(new URL('../results/peers', import.meta.url));
 
 export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
+export const mirrorMakerJars = join(peersPath, `mirror-maker-${kafkaVersion}`);
 export const bullmqPath = join(peersPath, `bullmq-${bullmqVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
 export const driverProgram = join(peersPath, 'driver');
