@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import type { StateMessage } from '../../proto/console/messages.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
 import { browserPath, expectText, launch, openPage } from './open-browser.ts';
 
 const desktop = { width: 1440, height: 1000 };
@@ -61,6 +62,18 @@ describe.skipIf(browserPath === undefined)('web console with stale data', () => 
     await expect.poll(banner, longWait).toMatch(/^Node 1 has lost contact with the controllers/);
     cluster.heal(1);
     await expect.poll(banner, longWait).toBe('');
+    await page.close();
+  });
+
+  it('shows the age of the newest recovery point', async () => {
+    const { root, dispose } = await scratch();
+    onTestFinished(dispose);
+    const settings = { 'remote-storage': `file://${root}` };
+    await using cluster = await startCluster({ nodes: 1, settings });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.backups.create();
+    const { page } = await openPage(browser, `http://${cluster.httpAddresses[0]}`, desktop);
+    await expectText(page, '[data-tile="last-backup"]', /\d.*age of the newest recovery point/);
     await page.close();
   });
 

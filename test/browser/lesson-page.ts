@@ -19,6 +19,9 @@ export function waitForEnd(page: Page): Promise<void> {
     .waitFor({ timeout: lessonTimeoutMs });
 }
 
+/** Matches a narration that is not a plain sentence, such as one with raw field names. */
+export const rawNarration = /[a-z][A-Z]|; \w+ \d|undefined|NaN|[^.]$/;
+
 /** What the replay shows at one step. */
 export interface Step {
   readonly text: string;

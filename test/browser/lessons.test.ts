@@ -8,7 +8,14 @@ import { connect } from '../../client/index.ts';
 import type { ControlsResponse, RecordsResponse } from '../../proto/console/messages.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { processesUsing, type RunningDev, startCommand, startDev } from './dev-process.ts';
-import { lostRecords, runLesson, type Step, stepThrough, waitForEnd } from './lesson-page.ts';
+import {
+  lostRecords,
+  rawNarration,
+  runLesson,
+  type Step,
+  stepThrough,
+  waitForEnd,
+} from './lesson-page.ts';
 import {
   browserPath,
   expectText,
@@ -23,8 +30,7 @@ const desktop = { width: 1440, height: 1000 };
 
 /** Returns the first step with this text. Every step must be a plain sentence. */
 function stepWith(steps: readonly Step[], text: RegExp): Step {
-  for (const step of steps)
-    expect(step.text).not.toMatch(/[a-z][A-Z]|; \w+ \d|undefined|NaN|[^.]$/);
+  for (const step of steps) expect(step.text).not.toMatch(rawNarration);
   const found = steps.find((step) => text.test(step.text));
   if (found === undefined)
     throw new Error(`no step matches ${text}:\n${steps.map((step) => step.text).join('\n')}`);

@@ -109,6 +109,8 @@ it.skipIf(seaweedMissing)(
           await run(`topic create ${topic} --config remote.storage.enable=true`);
         startBilling(hw);
       } else {
+        await run(`storage verify --from ${url}`);
+        await run(`cluster restore --from ${url} --take-over --dry-run`);
         await run(`cluster restore --from ${url} --take-over`);
         await expectAllInvoiced(hw, round);
         await run('cluster health --wait');

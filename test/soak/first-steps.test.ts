@@ -11,7 +11,7 @@ import {
   startsOwnCluster,
   startTraffic,
 } from '../browser/follow-readme.ts';
-import { runLesson, stepThrough } from '../browser/lesson-page.ts';
+import { rawNarration, runLesson, stepThrough } from '../browser/lesson-page.ts';
 import { browserPath, launch, openPage, saveScreenshot } from '../browser/open-browser.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 
@@ -70,7 +70,7 @@ describe.skipIf(browserPath === undefined)("a new user's first steps", () => {
         outcome,
         (await page.locator('.verdict, .checks .bad').allTextContents()).join('\n'),
       ).toBe('holds');
-      for (const { text } of await stepThrough(page)) expect(text).not.toMatch(/undefined|NaN/);
+      for (const { text } of await stepThrough(page)) expect.soft(text).not.toMatch(rawNarration);
       expect(errors).toEqual([]);
     },
   );

@@ -1,8 +1,10 @@
 /** The mirror's commands between two clusters that require a password. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { commands } from '../../../broker/cli/commands.ts';
+import { startCluster } from '../../../broker/testing/cluster.ts';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { runCommandLine } from '../../../client/cli/command-line.ts';
+import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { acl } from '../../support/acls.ts';
 import { runHighwater } from '../../support/backup-commands.ts';
 import { type LoginNode, password, startLoginNode } from '../security/login/login-node.ts';
@@ -71,6 +73,22 @@ it('refuses a wrong password without printing it, and a source that is this clus
   expect(itself.output).toContain('this very cluster');
 });
 
+it('signs in to a source with PLAIN over TLS, if it can verify the certificate', async () => {
+  const pem = (name: string) => packagePath(`test/proto/rpc/grpc/certificates/${name}.pem`);
+  const settings = {
+    'tls-cert': pem('server'),
+    'tls-key': pem('server.key'),
+    'super-user': 'mirror',
+    'super-user-password': sourcePassword,
+  };
+  await using secure = await startCluster({ nodes: 1, settings });
+  const line = `check --from ${secure.brokers.join()} --from-user mirror --from-mechanism PLAIN --from-tls`;
+  expect((await run(line)).output).toContain('certificate');
+  expect((await run(`${line} --from-tls-ca ${pem('authority')}`)).output).toContain(
+    'no topic of the source matches',
+  );
+});
+
 it('copies records, offsets and ACLs with only the documented rights, and ends once they are promoted', async () => {
   const [port] = await freePorts(1);
   let log = '';
@@ -85,7 +103,7 @@ it('copies records, offsets and ACLs with only the documented rights, and ends o
     environment,
     version: () => '',
   };
-  const line = `mirror run ${from()} --topics shop --acls --interval 100ms --metrics-listen 127.0.0.1:${port}`;
+  const line = `mirror run ${from()} --topics shop --acls --rate 1MB --interval 100ms --metrics-listen 127.0.0.1:${port}`;
   const ended = runCommandLine(line.split(' '), commands, host);
   const metrics = async () => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
   await expect

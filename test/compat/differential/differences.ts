@@ -120,8 +120,9 @@ const cluster: Difference[] = [
   },
   {
     kafka: 'Includes MirrorMaker 2.',
-    highwater: 'Has no mirroring of its own.',
-    reason: 'MirrorMaker 2 [can copy to Highwater](../operations/migrate-from-kafka.md).',
+    highwater:
+      'Includes [a mirror](../operations/migrate-from-kafka.md) that keeps every offset, but copies only to Highwater.',
+    reason: 'Kafka cannot take records at given offsets. MirrorMaker 2 works in both directions.',
   },
 ];
 

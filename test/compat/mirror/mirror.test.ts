@@ -2,6 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
+import { freePorts } from '../../../broker/testing/free-ports.ts';
 import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import { connect } from '../../../client/index.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
@@ -111,8 +112,13 @@ async function advance({ hw }: Awaited<ReturnType<typeof setUp>>): Promise<void>
 
 async function copyUnderFaults(scene: Awaited<ReturnType<typeof setUp>>) {
   const { cluster, hw, kafka, highwater } = scene;
-  const start = () => startMirror(`--from ${kafka} --topics shop.* --interval 1s`, highwater);
-  const pair = [start(), start()];
+  const ports = await freePorts(2);
+  const line = `--from ${kafka} --topics shop.* --interval 1s --metrics-listen 127.0.0.1`;
+  const pair = ports.map((port) => startMirror(`${line}:${port}`, highwater));
+  const isActive = async (port: number): Promise<boolean> =>
+    /^highwater_mirror_active 1$/m.test(
+      await (await fetch(`http://127.0.0.1:${port}/metrics`)).text(),
+    );
   await advance(scene);
   await expect
     .poll(() => pair.filter(({ output }) => output.includes('Standing by')).length, patiently)
@@ -125,7 +131,8 @@ async function copyUnderFaults(scene: Awaited<ReturnType<typeof setUp>>) {
   await leader?.kill('SIGKILL');
   await advance(scene);
   leader?.start();
-  pair.find(({ output }) => !output.includes('Standing by'))?.child.kill('SIGKILL');
+  const active = (await Promise.all(ports.map(isActive))).indexOf(true);
+  expect(pair[active]?.child.kill('SIGKILL'), 'the active mirror is killed').toBe(true);
   await advance(scene);
   return pair.find(({ child }) => !child.killed);
 }
@@ -152,6 +159,11 @@ it('a mirror of Apache Kafka keeps every offset, and a Java group continues on i
     ) as unknown,
   });
   expect((await hw.admin.listTopics()).filter(({ isInternal }) => !isInternal)).toEqual([]);
+  // Prices are written twice as often as the log, so there are fewer only once Kafka has compacted them.
+  const count = async (topic: string) => (await client(`read ${kafka} ${topic}`)).length;
+  await expect
+    .poll(async () => (await count('shop.log')) > (await count('shop.prices')), patiently)
+    .toBe(true);
   const survivor = await copyUnderFaults(scene);
   const before = await client(`consume ${kafka} shop.orders billing 1000`);
   expect((await mirror('promote --topics shop.* --settle 3s')).output).toContain(

@@ -408,10 +408,14 @@ export function expectErasedRecordsLeave(): Promise<void> {
     for (const topic of ['purged', 'expired'])
       await admin.deleteRecords({ topic, partition: 0, before: 1n });
     await admin.deleteTopic('dropped');
+    const deletedAtMs = scene.world.time.now();
     await scene.until('the secrets are gone', async () => {
       deepStrictEqual((await verify(scene.cluster)).problems, []);
       return !scene.bucketHas('secret');
     });
+    // Twice the retention, after the brokers have compacted and the next point has been made.
+    const tookMs = scene.world.time.now() - deletedAtMs;
+    ok(tookMs < 2 * 1_000 + 2_000, `the secrets stayed for ${tookMs} ms`);
   }, shortRetention);
 }
 

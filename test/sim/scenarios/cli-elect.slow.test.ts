@@ -4,6 +4,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
+import { BackupScene, compacted } from './backups.ts';
 import { startCluster } from './setup.ts';
 
 describe('cluster elect --leaderless', () => {
@@ -284,4 +285,28 @@ describe('an unclean election requested during a clean one', () => {
       expect(state()).toMatchObject({ leader: 3, uncleanEpoch: undefined });
     },
   );
+});
+
+it('cluster elect says when the bucket has more records than the winner', () => {
+  const script = async (scene: BackupScene): Promise<void> => {
+    const { cluster } = scene;
+    await scene.create({ accounts: { ...compacted, 'min.insync.replicas': 1 } }, [2, 3]);
+    await scene.send('accounts', 'a');
+    cluster.node(3)?.kill();
+    await scene.send('accounts', 'b', 'c');
+    await scene.admin.backups.create();
+    cluster.node(2)?.kill();
+    cluster.node(3)?.start();
+    await scene.world.sleep(3_000);
+    const operator = {
+      addresses: [...cluster.addresses],
+      clientRuntime: () => cluster.clientRuntime('operator'),
+      run: <Value>(promise: Promise<Value>) => promise,
+    };
+    const line = '--leaderless --unclean --without 2 --dry-run';
+    expect((await runSimulated(operator, clusterElectCommand, line)).err).toMatch(
+      /The bucket has accounts\/0 up to offset 3, but the winner only up to 1\..*topic restore accounts --at \d+/,
+    );
+  };
+  return BackupScene.play(script, {}, ['controller', 'broker', 'broker']);
 });

@@ -122,6 +122,23 @@ describe('HTTP access control of a node', () => {
     await rm(data, { recursive: true });
     expect(statuses).toEqual([403, 200, 200, 200, 200]);
   });
+
+  it('offers no lessons outside highwater dev', async () => {
+    const data = await mkdtemp(join(tmpdir(), 'highwater-http-access-'));
+    const settings = singleNodeConfig(data, {});
+    const node = await startNode(
+      settings,
+      createNodeRuntime(settings),
+      new AbortController().signal,
+    );
+    const { status } = await fetch(`http://${node.addresses.http}/api/lessons/start?lesson=isr`, {
+      method: 'POST',
+      headers: { 'x-highwater-control': '1' },
+    });
+    await node.kill();
+    await rm(data, { recursive: true });
+    expect(status).toBe(405);
+  });
 });
 
 function statusForHost(host: string, url: string): Promise<number | undefined> {
