@@ -3,9 +3,12 @@ import { once } from 'node:events';
 import type { Socket } from 'node:net';
 import { serveWorker } from '../../client/cli/load/worker.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
+import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
 import { BareFile, verifyFile } from './bare-file.ts';
 import { dialFrames } from './bare-transport.ts';
 import type { HopRequest } from './requests.ts';
+
+enableFastChecksums();
 
 let socket: Socket | undefined;
 let file: BareFile | undefined;

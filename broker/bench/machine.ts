@@ -4,6 +4,7 @@ import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'no
 import { join } from 'node:path';
 import { median } from '../../client/cli/report/figures.ts';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
+import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
 
 export interface MachineFacts extends Partial<DiskFacts> {
   readonly cpu: string;
@@ -11,7 +12,7 @@ export interface MachineFacts extends Partial<DiskFacts> {
   readonly memoryGB: number;
   readonly kernel: string;
   readonly node: string;
-  /** The CRC-32C implementation of the nodes and clients. */
+  /** The CRC-32C implementation that nodes use on this machine. */
   readonly checksums: string;
   /** One-minute load average at the start. Other work on the machine distorts the results. */
   readonly loadAverage: number;
@@ -29,6 +30,7 @@ export interface DiskFacts {
 const fileSystemsInMemory = new Set([0x01021994, 0x858458f6]);
 
 export function describeMachine(): MachineFacts {
+  enableFastChecksums();
   return {
     cpu: cpus()[0]?.model ?? 'unknown processor',
     cores: availableParallelism(),

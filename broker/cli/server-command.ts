@@ -4,6 +4,7 @@ import { type Command, type CommandContext, exitCodes } from '../../client/cli/c
 import { type NodeConfig, nodeFlags } from '../../proto/model/node-settings.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
 import { isCausedByDiskHang } from '../../proto/runtime/disk-hang.ts';
+import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
 import { loadSettings, parseSettings } from '../main/config.ts';
 import { checkDataFormat } from '../main/data-format.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
@@ -83,6 +84,7 @@ export async function serve(
   onStarted?: (node: RunningNode) => void,
 ): Promise<number> {
   tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
+  enableFastChecksums();
   const node = await startNode(config, runtime, signal);
   const stopMonitoring = monitorTicks(runtime.logger);
   onStarted?.(node);
@@ -109,7 +111,7 @@ export async function serve(
 function killProcess(): never {
   process.kill(process.pid, 'SIGKILL');
   // Only the first process of a container gets here, because it ignores its own signals.
-  // Removing a last listener restores the default action. aws-crt's crash handlers would hang too.
+  // Removing a last listener restores the default action.
   for (const name of ['SIGABRT', 'SIGSEGV'])
     process.on(name, () => undefined).removeAllListeners(name);
   process.abort();

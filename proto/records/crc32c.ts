@@ -1,7 +1,6 @@
 /**
- * CRC-32C (Castagnoli). `@node-rs/crc32` reaches 4 to 5 GB/s. `aws-crt` is four times as fast, but is
- * large, so the client-only package leaves it out. A bundled client that has neither falls back to
- * JavaScript.
+ * CRC-32C (Castagnoli). `@node-rs/crc32` reaches 4 to 5 GB/s. A bundled client that lacks it falls
+ * back to JavaScript. A node switches to a faster package, which a library must not load for its host.
  */
 import { requireNative } from './native-packages.ts';
 
@@ -12,12 +11,6 @@ interface Provider {
   readonly checksum: Checksum;
 }
 
-/** In order of preference. The rest of `aws-crt` is network clients, which need not be loaded. */
-const nativeModules = {
-  'aws-crt': 'aws-crt/dist/native/checksums.js',
-  '@node-rs/crc32': '@node-rs/crc32',
-};
-
 const reversedPolynomial = 0x82f63b78;
 const byteRemainders = Int32Array.from({ length: 256 }, (_, byte) => {
   let crc = byte;
@@ -25,7 +18,7 @@ const byteRemainders = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** Selected on first use, because `aws-crt` takes 80 ms to load. */
+/** Selected on first use. */
 let provider: Provider | undefined;
 
 /** Returns the unsigned checksum of `bytes`, optionally continuing from a `previous` checksum. */
@@ -48,20 +41,21 @@ export function portableCrc32c(bytes: Uint8Array, previous: number): number {
   return ~crc >>> 0;
 }
 
+/** Switches to the `crc32c` of a native package's module, if it is installed and correct. */
+export function preferCrc32cFrom(name: string, path: string): void {
+  provider = loadNative(name, path) ?? provider;
+}
+
 function selectProvider(): Provider {
-  for (const [name, path] of Object.entries(nativeModules)) {
-    const checksum = loadNative(path);
-    if (checksum !== undefined) return { name, checksum };
-  }
-  return { name: 'JavaScript', checksum: portableCrc32c };
+  return loadNative('@node-rs/crc32') ?? { name: 'JavaScript', checksum: portableCrc32c };
 }
 
 /** Returns undefined unless the module loads and agrees with the JavaScript implementation. */
-function loadNative(path: string): Checksum | undefined {
+function loadNative(name: string, path = name): Provider | undefined {
   try {
-    const loaded = requireNative(path) as { readonly crc32c: Checksum };
+    const { crc32c: checksum } = requireNative(path) as { readonly crc32c: Checksum };
     const sample = Buffer.from('a sample that is longer than one block of sixteen');
-    return loaded.crc32c(sample, 7) === portableCrc32c(sample, 7) ? loaded.crc32c : undefined;
+    return checksum(sample, 7) === portableCrc32c(sample, 7) ? { name, checksum } : undefined;
   } catch {
     return undefined;
   }

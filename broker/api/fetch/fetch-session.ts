@@ -251,7 +251,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
     let batchBytes = 0;
     for (const reader of this.#scheduler.runnable()) {
       const usedBytes = batchBytes + message.partitions.length * partitionOverheadBytes;
-      if (usedBytes >= targetBytes || this.#creditBytes <= 0) break;
+      // A small read from the disk holds a whole buffer, so those count with their memory.
+      if (Math.max(usedBytes, message.diskBytes) >= targetBytes || this.#creditBytes <= 0) break;
       const step = this.#scheduler.step(reader, {
         softBytes: Math.min(targetBytes - usedBytes, this.#creditBytes),
         hardBytes: usedBytes === 0 ? Number.POSITIVE_INFINITY : this.#maxMessageBytes - usedBytes,

@@ -128,12 +128,9 @@ function copyDeclarations(): void {
 function clientManifest(): object {
   const { version, license, engines, dependencies, optionalDependencies, peerDependencies } =
     readManifest('.');
-  // The client never reads files, and the faster checksums are six times its size.
-  const { koffi: _, 'aws-crt': fastChecksums, ...codecs } = optionalDependencies;
-  const peers = {
-    '@opentelemetry/api': peerDependencies['@opentelemetry/api'],
-    'aws-crt': fastChecksums,
-  };
+  // Only nodes use these two.
+  const { koffi: _calls, 'aws-crt': _checksums, ...codecs } = optionalDependencies;
+  const peer = '@opentelemetry/api';
   return {
     name: 'highwater-client',
     version,
@@ -148,10 +145,8 @@ function clientManifest(): object {
       '@node-rs/crc32': dependencies['@node-rs/crc32'],
       ...codecs,
     },
-    peerDependencies: peers,
-    peerDependenciesMeta: Object.fromEntries(
-      Object.keys(peers).map((name) => [name, { optional: true }]),
-    ),
+    peerDependencies: { [peer]: peerDependencies[peer] },
+    peerDependenciesMeta: { [peer]: { optional: true } },
   };
 }
 

@@ -76,7 +76,7 @@ export class LogReader {
   #positionsVersion = 0;
   /** Keeps a read that started before an invalidation from caching a stale position. */
   #invalidations = 0;
-  /** Whether the last inline read hit the page cache, in which case read-ahead would be wasted. */
+  /** Whether the last inline read hit the page cache. Read-ahead is then wasted on inline readers. */
   #isCached = false;
 
   constructor(context: ReaderContext, segments: SegmentSet, log: EpochSource) {
@@ -170,7 +170,8 @@ export class LogReader {
     const onEnd = (end: LogPosition): void => {
       if (invalidations !== this.#invalidations) return;
       this.#remember(segment, end);
-      if (isSequential && !this.#isCached) this.#prefetch(lease, segment, { end, wanted });
+      const readsInline = request.mayReadInline === true && this.#isCached;
+      if (isSequential && !readsInline) this.#prefetch(lease, segment, { end, wanted });
     };
     const reading = this.#readAhead.take(start);
     let prefetched = reading === undefined ? undefined : await reading;

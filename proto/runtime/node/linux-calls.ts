@@ -1,43 +1,61 @@
 /**
- * Reads from the page cache on the event loop, without ever waiting for the disk.
- *
- * A read on the thread pool wakes two threads, and leaves the bytes in another core's cache. Linux
- * can instead copy what is cached and stop at the first page that is not, with `preadv2` and
- * RWF_NOWAIT. Node has no such call, so it is made through the optional package `koffi`. Without that
- * package, or on a platform or file system that lacks the flag, nothing counts as cached.
+ * The Linux system calls that Node does not offer, made through the optional package `koffi`. They
+ * only make a node faster, so each has a harmless result without that package or on another platform.
  */
+import { constants } from 'node:os';
 import type * as Koffi from 'koffi';
 import { requireNative } from '../../records/native-packages.ts';
 
-type CachedRead = (descriptor: number, target: Uint8Array, position: number) => number;
-
 const noWaitFlag = 0x8;
-const readNothing: CachedRead = () => 0;
+/** More than any C library's `struct sigaction` needs. */
+const signalActionBytes = 512;
+const { SIGABRT, SIGBUS, SIGILL, SIGSEGV } = constants.signals;
 
-/** Bound on first use, because a node whose consumers keep up never needs it. */
-let read: CachedRead | undefined;
+/** Bound on first use. Null if the calls are unavailable. */
+let calls: ReturnType<typeof bindCalls> | undefined;
+const vector = new BigUint64Array(2);
 
-/** Fills `target` up to the first byte that is not cached, and returns the count. Never throws. */
+/**
+ * Fills `target` up to the first page that is not in the page cache, and returns the count. The
+ * kernel may start to read that page, but does not wait for it. Returns 0 on any error, and on a
+ * file system that lacks RWF_NOWAIT.
+ */
 export function readCached(descriptor: number, target: Uint8Array, position: number): number {
-  read ??= bindSystemCall();
-  return read(descriptor, target, position);
+  if (calls === undefined) calls = bindCalls();
+  if (calls === null) return 0;
+  vector[0] = calls.addressOf(target);
+  vector[1] = BigInt(target.length);
+  return Math.max(0, Number(calls.preadv2(descriptor, vector, 1, position, noWaitFlag)));
 }
 
-function bindSystemCall(): CachedRead {
-  // The vector and the offset below have the layout of a 64-bit platform.
-  if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return readNothing;
+/** Runs `load`, and undoes its changes to the handlers of crash signals. Does nothing if it cannot. */
+export function withCrashHandlersKept(load: () => void): void {
+  if (calls === undefined) calls = bindCalls();
+  if (calls === null) return;
+  const saved = [SIGABRT, SIGBUS, SIGILL, SIGSEGV].map((signal) => ({
+    signal,
+    action: Buffer.alloc(signalActionBytes),
+  }));
+  for (const { signal, action } of saved) if (calls.sigaction(signal, null, action) !== 0) return;
+  try {
+    load();
+  } finally {
+    for (const { signal, action } of saved) calls.sigaction(signal, action, null);
+  }
+}
+
+function bindCalls() {
+  // `vector` and the offset have the layout of a 64-bit platform.
+  if (process.platform !== 'linux' || !['x64', 'arm64'].includes(process.arch)) return null;
   try {
     const koffi = requireNative('koffi') as typeof Koffi;
-    const preadv2 = koffi
-      .load(null)
-      .func('int64_t preadv2(int fd, const void *iov, int iovcnt, int64_t offset, int flags)');
-    const vector = new BigUint64Array(2);
-    return (descriptor, target, position) => {
-      vector[0] = koffi.address(target);
-      vector[1] = BigInt(target.length);
-      return Math.max(0, Number(preadv2(descriptor, vector, 1, position, noWaitFlag)));
+    const libc = koffi.load(null);
+    return {
+      addressOf: koffi.address,
+      preadv2: libc.func('int64_t preadv2(int, const void *, int, int64_t, int)'),
+      sigaction: libc.func('int sigaction(int, const void *, void *)'),
     };
   } catch {
-    return readNothing;
+    return null;
   }
 }

@@ -16,14 +16,14 @@ import {
   FileSystemError,
 } from '../file-system.ts';
 import { lockFile } from './directory-lock.ts';
-import { InlineWrites } from './inline-writes.ts';
+import { InlineIo } from './inline-io.ts';
+import { readCached } from './linux-calls.ts';
 import { nodeClock } from './node-clock.ts';
-import { readCached } from './page-cache.ts';
 
 interface NodeFileSystemOptions {
   /** Threads of libuv's pool, as set by UV_THREADPOOL_SIZE when the process started. */
   readonly threadPoolSize?: number | undefined;
-  /** The largest write that may run on the event loop (see inline-writes.ts). Defaults to 0. */
+  /** The largest write that may run on the event loop (see inline-io.ts). Defaults to 0. */
   readonly maxInlineBytes?: number;
 }
 
@@ -43,14 +43,14 @@ const defaultThreadPoolSize = 4;
 export function nodeFileSystem(options: NodeFileSystemOptions = {}): FileSystem {
   const { threadPoolSize = defaultThreadPoolSize, maxInlineBytes = 0 } = options;
   const syncPermits = new Semaphore(Math.max(1, Math.floor(threadPoolSize / 2)));
-  return new NodeFileSystem(syncPermits, new InlineWrites(nodeClock, maxInlineBytes));
+  return new NodeFileSystem(syncPermits, new InlineIo(nodeClock, maxInlineBytes));
 }
 
 class NodeFileSystem implements FileSystem {
   readonly #syncPermits: Semaphore;
-  readonly #inline: InlineWrites;
+  readonly #inline: InlineIo;
 
-  constructor(syncPermits: Semaphore, inline: InlineWrites) {
+  constructor(syncPermits: Semaphore, inline: InlineIo) {
     this.#syncPermits = syncPermits;
     this.#inline = inline;
   }
@@ -165,11 +165,11 @@ class NodeFileHandle implements FileHandle {
   #descriptor: number | undefined;
   readonly #path: string;
   readonly #syncPermits: Semaphore;
-  readonly #inline: InlineWrites;
+  readonly #inline: InlineIo;
   /** The sequence number of this file's last inline write attempt. */
   #lastWrite: number | undefined;
 
-  constructor(descriptor: number, path: string, syncPermits: Semaphore, inline: InlineWrites) {
+  constructor(descriptor: number, path: string, syncPermits: Semaphore, inline: InlineIo) {
     this.#descriptor = descriptor;
     this.#path = path;
     this.#syncPermits = syncPermits;
@@ -183,7 +183,10 @@ class NodeFileHandle implements FileHandle {
   }
 
   tryReadInline(target: Uint8Array, position: number): number {
-    return this.#descriptor === undefined ? 0 : readCached(this.#descriptor, target, position);
+    const descriptor = this.#descriptor;
+    const { reads } = this.#inline;
+    if (descriptor === undefined || reads.isActive) return 0;
+    return reads.timed(() => readCached(descriptor, target, position));
   }
 
   write(buffers: readonly Uint8Array[], position: number): Promise<number> {
@@ -198,12 +201,12 @@ class NodeFileHandle implements FileHandle {
 
   tryWriteInline(buffers: readonly Uint8Array[], position: number): number {
     const descriptor = this.#descriptor;
-    const sequence = this.#inline.next();
+    const sequence = this.#inline.nextWrite();
     const distance = sequence - (this.#lastWrite ?? sequence);
     this.#lastWrite = sequence;
-    if (descriptor === undefined || !this.#inline.allows(buffers, distance)) return 0;
+    if (descriptor === undefined || !this.#inline.allowsWrite(buffers, distance)) return 0;
     try {
-      return this.#inline.timed(() =>
+      return this.#inline.writes.timed(() =>
         fs.writevSync(descriptor, coalesceForWritev(buffers), position),
       );
     } catch {

@@ -276,6 +276,24 @@ describe('memory limit on fetched but unsent data', () => {
     expect((await response).partitions).toMatchObject([{ nextOffset: 101 }]);
   });
 
+  it('does not let one message hold many buffers of small reads from the page cache', async () => {
+    const leader = await coldLeader();
+    leader.world.disk.allowsInlineRead = () => true;
+    for (let at = 1; at < 100; at++) await leader.produce(1, 100);
+    await leader.commit();
+    const { channel, settle } = await serveFetch([leader]);
+    const counts: number[] = [];
+    const stream = channel.stream(fetchService.fetchStream, {
+      onMessage: (response) => void counts.push(topicsWithData(response).length),
+      onClose() {},
+    });
+    const start = [{ ...read, topicId: topicIdAt(0), maxBytes: 1 }];
+    stream.send({ creditBytes: 1e6, level: 'leader', maxMessageBytes: 0, start, stop: [] });
+    for (let round = 0; round < 5; round++) await settle();
+    expect(counts.reduce((sum, each) => sum + each)).toBe(100);
+    expect(Math.max(...counts)).toBe(maxDiskReads);
+  });
+
   it('counts batches prefetched for streams that flow control has paused', async () => {
     const leader = await coldLeader();
     await leader.produce(1, 900_000);

@@ -369,6 +369,14 @@ describe('LogReader inline reads', () => {
     expect(world.disk.countOf('read')).toBe(reads + 2);
   });
 
+  it('leave read-ahead on for readers that use the thread pool', async () => {
+    const { world, read } = await cachedLog(8);
+    expectInline(read(2), batchAt(2), batchAt(3));
+    const reads = world.disk.countOf('read');
+    await readAndSettle(world, 4);
+    expect(world.disk.countOf('read')).toBe(reads + 2);
+  });
+
   it('stop at the allowance of a tick, and resume in the next', async () => {
     const { world, read } = await cachedLog(10, largePayload);
     expectInline(read(2), batchAt(2), batchAt(3));

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { FileHandle } from '../../../../proto/runtime/file-system.ts';
-import { InlineWrites } from '../../../../proto/runtime/node/inline-writes.ts';
+import { InlineIo } from '../../../../proto/runtime/node/inline-io.ts';
 import { nodeFileSystem } from '../../../../proto/runtime/node/node-file-system.ts';
 import { scratch } from './scratch.ts';
 
@@ -58,12 +58,12 @@ describe('synchronous fast path for file writes on a slow disk', () => {
   /** Simulates a write every 10 ms for an hour. Counts the inlined ones and the time they block. */
   function simulateHour(durationMs: (write: number) => number) {
     let nowMs = 0;
-    const inline = new InlineWrites({ now: () => nowMs }, 100);
+    const inline = new InlineIo({ now: () => nowMs }, 100);
     const counts = { due: 0, inlined: 0, blockedMs: 0 };
     for (; nowMs < hourMs; nowMs += 10, counts.due++) {
-      if (!inline.allows(small, 100)) continue;
+      if (!inline.allowsWrite(small, 100)) continue;
       const ms = durationMs(counts.inlined++);
-      inline.timed(() => (nowMs += ms));
+      inline.writes.timed(() => (nowMs += ms));
       counts.blockedMs += ms;
     }
     return counts;

@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -51,5 +51,30 @@ describe.skipIf(!isSupported)('reading from the page cache on the event loop', (
     await file.sync();
     execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
     expect(file.tryReadInline?.(large, 0)).toBeLessThan(large.length);
+  });
+});
+
+describe.skipIf(process.platform !== 'linux')('checksums by aws-crt', () => {
+  /** Runs a script in a new process, then has WebAssembly read outside its memory. */
+  function runThenTrap(script: string): string {
+    const module =
+      '0061736d01000000010401600000030201000503010001070501016600000a0a010800417f2802001a0b';
+    const source = `
+      import { crc32cProvider } from './dist/proto/records/crc32c.js';
+      import { enableFastChecksums } from './dist/proto/runtime/node/fast-checksums.js';
+      ${script}
+      console.log(crc32cProvider());
+      const { instance } = await WebAssembly.instantiate(Buffer.from('${module}', 'hex'));
+      try { instance.exports.f(); } catch (error) { console.log(error.name); }`;
+    const args = ['--input-type=module', '--eval', source];
+    return spawnSync(process.execPath, args, { cwd: root, encoding: 'utf8' }).stdout;
+  }
+
+  test("are not loaded into an application's process", () => {
+    expect(runThenTrap('')).toBe('@node-rs/crc32\nRuntimeError\n');
+  });
+
+  test("leave a node with V8's handler for faults in WebAssembly", () => {
+    expect(runThenTrap('enableFastChecksums();')).toBe('aws-crt\nRuntimeError\n');
   });
 });
