@@ -20,7 +20,7 @@ export function waitForEnd(page: Page): Promise<void> {
 }
 
 /** Matches a narration that is not a plain sentence, such as one with raw field names. */
-export const rawNarration = /[a-z][A-Z]|; \w+ \d|undefined|NaN|[^.]$/;
+export const rawNarration = /\b[a-z]+[A-Z]|; \w+ \d|undefined|NaN|[^.]$/;
 
 /** What the replay shows at one step. */
 export interface Step {

@@ -128,7 +128,7 @@ function Story({
                 {stepSigns[style]}
               </span>
               <span class="story-text">
-                {subject && <small class="muted">{subject}</small>}
+                {subject && <small class="muted">{subject} </small>}
                 {text}
               </span>
             </button>
