@@ -1,15 +1,17 @@
 /**
  * Compares Highwater with Apache Kafka and NATS JetStream. In the names of figures, `kafka` and
- * `same_client` are Kafka and Highwater under franz-go, and `own_client` is Highwater under its own.
+ * `same_client` are Kafka and Highwater under franz-go, `image` is the latter on the container image's
+ * version of Node, and `own_client` is Highwater under its own client.
  */
+import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Bench, BenchContext, Goal, Parity } from '../harness/bench.ts';
 import type { Figures } from '../harness/figures.ts';
 import { waitForQuietMachine } from '../harness/page-cache.ts';
 import { HeapProbe } from '../harness/request-costs.ts';
-import { Rounds } from '../harness/rounds.ts';
+import { type Contenders, Rounds } from '../harness/rounds.ts';
 import { driverNote, driverValueBytes } from '../load/driver.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
-import { driverProgram, kafkaVersion, natsVersion, requireInstalled } from '../peers/locations.ts';
+import { driverProgram, imageNode, imageNodeVersion, kafkaVersion, natsVersion, requireInstalled } from '../peers/locations.ts';
 import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cluster.ts';
 import { presentComparison } from './presentation.ts';
 import { type Flush, partitionCount, System } from './system.ts';
@@ -120,6 +122,7 @@ const parity: Parity = {
   node_flags: 'none, apart from the probe that reads the heap statistics of the nodes',
   ...workloadNotes,
   same_client: driverNote,
+  image: `the same build on Node ${imageNodeVersion}, under franz-go`,
   own_client: 'sendBatch with 32 MiB in flight; a group consumer that iterates over records',
   kafka: [kafkaVersion, jvmFlags.join(' '), ...kafkaSettings],
   warm_up:
@@ -146,6 +149,7 @@ export const compareBench: Bench = {
   present: presentComparison,
   async run(context) {
     requireInstalled(driverProgram);
+    requireInstalled(imageNode);
     context.progress('starting Kafka');
     await using kafka = await startKafka(await context.freshDirectory('kafka'));
     context.progress('starting Highwater');
@@ -155,12 +159,15 @@ export const compareBench: Bench = {
       context.invalid,
       { ...probe.options, clientFlags: [] },
     );
+    await using image = await startOnImageNode(context);
     const rounds = new Rounds(context);
     const systems = {
-      ours: new System('highwater', probe.attach(ours.cluster)),
+      same_client: new System('highwater', probe.attach(ours.cluster)),
       kafka: new System('kafka', kafka),
+      image: image.system,
     };
-    await systems.ours.createResidentTopic();
+    await systems.same_client.createResidentTopic();
+    await systems.image.createResidentTopic();
     const comparison = new Comparison(context, rounds, ours, systems);
     for (const row of rows.filter((name) => context.rows.includes(name))) {
       context.progress(`row ${row}`);
@@ -176,12 +183,26 @@ export const compareBench: Bench = {
   },
 };
 
+async function startOnImageNode(context: BenchContext) {
+  const probe = new HeapProbe();
+  const directory = await context.freshDirectory('image');
+  const options = { nodes: 3, directory, execPath: imageNode, ...probe.options };
+  const cluster = await ProcessCluster.start(options);
+  const system = new System('highwater', probe.attach(cluster));
+  return { system, [Symbol.asyncDispose]: () => cluster.stop() };
+}
+
+/** Kafka is in the middle, so that it runs next to both systems that are compared with it. */
+const everySystem = ['same_client', 'kafka', 'image'] as const;
+const highwaterSystems = ['same_client', 'image'] as const;
+type SystemName = (typeof everySystem)[number];
+type Round = (system: System) => Promise<Figures>;
+
 class Comparison {
   readonly #context: BenchContext;
   readonly #rounds: Rounds;
   readonly #load: LoadCluster;
-  readonly #ours: System;
-  readonly #kafka: System;
+  readonly #systems: Readonly<Record<SystemName, System>>;
   readonly #roundCount: number;
   /** The size of a throughput round. */
   readonly #records: number;
@@ -195,13 +216,12 @@ class Comparison {
     context: BenchContext,
     rounds: Rounds,
     load: LoadCluster,
-    { ours, kafka }: Record<'ours' | 'kafka', System>,
+    systems: Readonly<Record<SystemName, System>>,
   ) {
     this.#context = context;
     this.#rounds = rounds;
     this.#load = load;
-    this.#ours = ours;
-    this.#kafka = kafka;
+    this.#systems = systems;
     this.#roundCount = context.isQuick ? 3 : 7;
     this.#records = Math.ceil(1_000_000 * context.scale);
     this.#shortRoundRecords = Math.ceil(this.#records / (context.isQuick ? 4 : 1));
@@ -210,36 +230,26 @@ class Comparison {
 
   async workload(name: WorkloadName): Promise<void> {
     const rounds = this.#rounds;
-    const [ourKey, kafkaKey] = [`same_client_${name}`, `kafka_${name}`];
-    const ours = { [ourKey]: () => this.#ours.run(workloads[name], this.#seconds) };
-    const kafka = { [kafkaKey]: () => this.#kafka.run(workloads[name], this.#seconds) };
+    const lasting = (length: number): Round => (system) => system.run(workloads[name], length * this.#seconds);
     // Kafka's rate of small requests rises so slowly that rounds agree long before it is warm.
     if (name === 'awaited')
       await rounds.warmUp(1, {
-        same_client_long_load: () => this.#ours.run(workloads.awaited, 3 * this.#seconds),
-        kafka_long_load: () => this.#kafka.run(workloads.awaited, 25 * this.#seconds),
+        ...this.#contenders(highwaterSystems, 'long_load', lasting(3)),
+        ...this.#contenders(['kafka'], 'long_load', lasting(25)),
       });
-    await rounds.warmUpUntilStable('cpu_us_per_record', kafka);
-    await rounds.warmUp(2, ours);
-    await rounds.measure(this.#roundCount, { ...ours, ...kafka });
+    await rounds.warmUpUntilStable('cpu_us_per_record', this.#contenders(['kafka'], name, lasting(1)));
+    await rounds.warmUp(2, this.#contenders(highwaterSystems, name, lasting(1)));
+    await rounds.measure(this.#roundCount, this.#contenders(everySystem, name, lasting(1)));
     for (const figure of Object.keys(workloadGoals[name]))
-      rounds.addRatio(`${name}_${figure}_vs_kafka`, `${ourKey}_${figure}`, `${kafkaKey}_${figure}`);
+      this.#addRatios(`${name}_${figure}_vs_kafka`, `${name}_${figure}`);
   }
 
   async throughput(): Promise<void> {
     const rounds = this.#rounds;
     await this.#warmUp();
     await rounds.measure(this.#roundCount, this.#throughputRounds('os'));
-    rounds.addRatio(
-      'same_client_produce_vs_kafka',
-      'same_client_produce_MB_per_s',
-      'kafka_produce_MB_per_s',
-    );
-    rounds.addRatio(
-      'same_client_consume_vs_kafka',
-      'same_client_consume_MB_per_s',
-      'kafka_consume_MB_per_s',
-    );
+    this.#addRatios('same_client_produce_vs_kafka', 'produce_MB_per_s');
+    this.#addRatios('same_client_consume_vs_kafka', 'consume_MB_per_s');
     rounds.addRatio(
       'os_1KB_vs_kafka_best',
       'own_client_produce_MB_per_s',
@@ -254,45 +264,36 @@ class Comparison {
 
   async latency(): Promise<void> {
     const rounds = this.#rounds;
+    const seconds = this.#seconds;
     if (!this.#context.rows.includes('throughput')) await this.throughput();
-    const rate =
-      Math.min(
-        rounds.median('kafka_produce_MB_per_s'),
-        rounds.median('same_client_produce_MB_per_s'),
-      ) / 2;
+    const rate = Math.min(...everySystem.map((name) => rounds.median(`${name}_produce_MB_per_s`))) / 2;
     if (Number.isNaN(rate)) throw new Error('the rate depends on the throughput row, which failed');
-    const contenders = (prepare?: () => Promise<void>) => {
-      const run = async (system: System): Promise<Figures> => {
-        await prepare?.();
-        return system.latency(rate, this.#seconds);
-      };
-      return { same_client_latency: () => run(this.#ours), kafka_latency: () => run(this.#kafka) };
-    };
+    const round: Round = (system) => system.latency(rate, seconds);
     // A light load makes as many requests, and leaves CPU time for the JIT compilers.
     await rounds.warmUp(1, {
-      same_client_light_load: () => this.#ours.latency(rate / 4, this.#seconds),
-      kafka_light_load: () => this.#kafka.latency(rate / 4, 5 * this.#seconds),
+      ...this.#contenders(highwaterSystems, 'light_load', (system) => system.latency(rate / 4, seconds)),
+      ...this.#contenders(['kafka'], 'light_load', (system) => system.latency(rate / 4, 5 * seconds)),
     });
-    await rounds.warmUp(1, contenders());
+    await rounds.warmUp(1, this.#contenders(everySystem, 'latency', round));
     await rounds.measure(
       this.#roundCount,
-      contenders(() => waitForQuietMachine(this.#load.cluster.directory, this.#seconds * 1000)),
+      this.#contenders(everySystem, 'latency', async (system) => {
+        await waitForQuietMachine(this.#load.cluster.directory, seconds * 1000);
+        return round(system);
+      }),
     );
-    rounds.addRatio(
-      'same_client_p99_vs_kafka',
-      'same_client_latency_p99_ms',
-      'kafka_latency_p99_ms',
-    );
+    this.#addRatios('same_client_p99_vs_kafka', 'latency_p99_ms');
   }
 
   async flushed(): Promise<void> {
-    const sides = this.#throughputRounds('ack');
+    const { same_client, kafka, image, own_client } = this.#throughputRounds('ack');
     await this.#warmUp();
-    await this.#rounds.warmUp(1, { kafka_flushed: sides.kafka });
+    await this.#rounds.warmUp(1, { kafka_flushed: kafka });
     await this.#rounds.measure(this.#roundCount, {
-      own_client_flushed: sides.own_client,
-      kafka_flushed: sides.kafka,
-      ...(!this.#context.isQuick && { same_client_flushed: sides.same_client }),
+      own_client_flushed: own_client,
+      kafka_flushed: kafka,
+      same_client_flushed: same_client,
+      image_flushed: image,
     });
     this.#rounds.addRatio(
       'ack_1KB_vs_kafka_best',
@@ -304,32 +305,30 @@ class Comparison {
   async transactions(): Promise<void> {
     const rounds = this.#rounds;
     const seconds = this.#seconds;
-    const ours = { same_client_transactions: () => this.#ours.transactions(seconds) };
-    const kafka = { kafka_transactions: () => this.#kafka.transactions(seconds) };
+    const round: Round = (system) => system.transactions(seconds);
     // One producer warms a coordinator so slowly that rounds agree while it is still speeding up.
     await rounds.warmUp(1, {
-      same_client_many_producers: () => this.#ours.transactions(2 * seconds, 8),
-      kafka_many_producers: () => this.#kafka.transactions(12 * seconds, 8),
+      ...this.#contenders(highwaterSystems, 'many_producers', (system) => system.transactions(2 * seconds, 8)),
+      ...this.#contenders(['kafka'], 'many_producers', (system) => system.transactions(12 * seconds, 8)),
     });
-    await rounds.warmUpUntilStable('per_s', kafka);
-    await rounds.warmUp(1, ours);
-    await rounds.measure(this.#roundCount, { ...ours, ...kafka });
-    rounds.addRatio(
-      'transactions_vs_kafka',
-      'same_client_transactions_per_s',
-      'kafka_transactions_per_s',
-    );
+    await rounds.warmUpUntilStable('per_s', this.#contenders(['kafka'], 'transactions', round));
+    await rounds.warmUp(1, this.#contenders(highwaterSystems, 'transactions', round));
+    await rounds.measure(this.#roundCount, this.#contenders(everySystem, 'transactions', round));
+    this.#addRatios('transactions_vs_kafka', 'transactions_per_s');
   }
 
   async queue(): Promise<void> {
     const rounds = this.#rounds;
-    const records = this.#shortRoundRecords;
-    const ours = { same_client_queue: await this.#ours.prepareQueue(records) };
-    const kafka = { kafka_queue: await this.#kafka.prepareQueue(records) };
-    await rounds.warmUp(5, { ...ours, ...kafka });
-    await rounds.warmUpUntilStable('per_s', kafka);
-    await rounds.measure(this.#roundCount, { ...ours, ...kafka });
-    rounds.addRatio('queue_vs_kafka', 'same_client_queue_per_s', 'kafka_queue_per_s');
+    const prepare = (name: SystemName) => this.#systems[name].prepareQueue(this.#shortRoundRecords);
+    const contenders = {
+      same_client_queue: await prepare('same_client'),
+      kafka_queue: await prepare('kafka'),
+      image_queue: await prepare('image'),
+    };
+    await rounds.warmUp(5, contenders);
+    await rounds.warmUpUntilStable('per_s', { kafka_queue: contenders.kafka_queue });
+    await rounds.measure(this.#roundCount, contenders);
+    this.#addRatios('queue_vs_kafka', 'queue_per_s');
   }
 
   /** NATS is compiled ahead of time, so it needs no warm-up, and shorter rounds are fair to it. */
@@ -344,13 +343,10 @@ class Comparison {
   }
 
   async failover(): Promise<void> {
-    await this.#rounds.measure(this.#roundCount, {
-      same_client_kill: () => this.#ours.killLeader(),
-    });
+    const round: Round = (system) => system.killLeader();
+    await this.#rounds.measure(this.#roundCount, this.#contenders(highwaterSystems, 'kill', round));
     // Kafka's gap is set by its session timeout, and each trial takes about half a minute.
-    await this.#rounds.measure(this.#context.isQuick ? 1 : 3, {
-      kafka_kill: () => this.#kafka.killLeader(),
-    });
+    await this.#rounds.measure(this.#context.isQuick ? 1 : 3, this.#contenders(['kafka'], 'kill', round));
   }
 
   async #warmUp(): Promise<void> {
@@ -358,27 +354,39 @@ class Comparison {
     const { kafka, ...ours } = this.#throughputRounds('os');
     // Both sides start with many small batches, because JIT compilers count calls and not bytes.
     await this.#load.warmUp(warmUpLoad(this.#context));
-    const smallBatches = (system: System) => () =>
+    const smallBatches: Round = (system) =>
       system.throughput(Math.ceil(this.#records / 10), 'os', 16 * 1024);
-    await this.#rounds.warmUp(1, {
-      same_client_small_batches: smallBatches(this.#ours),
-      kafka_small_batches: smallBatches(this.#kafka),
-    });
+    await this.#rounds.warmUp(1, this.#contenders(everySystem, 'small_batches', smallBatches));
     await this.#rounds.warmUpUntilStable('produce_MB_per_s', { kafka });
     await this.#rounds.warmUp(2, ours);
     this.#isWarm = true;
   }
 
-  /** Kafka is in the middle, so that it runs next to both contenders that are compared with it. */
+  /** Kafka runs next to the two contenders whose ratios are in the headline. */
   #throughputRounds(flush: Flush) {
     const shape = { partitions: partitionCount, flush, valueBytes: driverValueBytes };
+    const round = (name: SystemName) => () => this.#systems[name].throughput(this.#records, flush);
     return {
-      same_client: () => this.#ours.throughput(this.#records, flush),
-      kafka: () => this.#kafka.throughput(this.#records, flush),
+      image: round('image'),
+      same_client: round('same_client'),
+      kafka: round('kafka'),
       own_client: () =>
         this.#load.withTopic(shape, (topic) =>
           this.#load.produceAndConsume(topic, this.#records, 32 * 1024 * 1024),
         ),
     };
+  }
+
+  /** Returns a contender called `<system>_<label>` for each of the named systems. */
+  #contenders(names: readonly SystemName[], label: string, round: Round): Contenders {
+    return Object.fromEntries(
+      names.map((name) => [`${name}_${label}`, () => round(this.#systems[name])]),
+    );
+  }
+
+  /** Divides `figure` by Kafka's: as `key` on this version of Node, and as `image_<key>` on the image's. */
+  #addRatios(key: string, figure: string): void {
+    this.#rounds.addRatio(key, `same_client_${figure}`, `kafka_${figure}`);
+    this.#rounds.addRatio(`image_${key}`, `image_${figure}`, `kafka_${figure}`);
   }
 }

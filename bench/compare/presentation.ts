@@ -3,10 +3,13 @@
 import { formatFigure } from '../../client/cli/report/figures.ts';
 import type { BenchOutcome, Presentation } from '../harness/bench.ts';
 import { type Figures } from '../harness/figures.ts';
-import { kafkaVersion } from '../peers/locations.ts';
+import { imageNodeVersion, kafkaVersion } from '../peers/locations.ts';
+
+const imageNodeName = `Node ${Number.parseInt(imageNodeVersion, 10)}`;
 
 const systems = [
   { name: 'same_client', label: 'Highwater, franz-go', color: 0 },
+  { name: 'image', label: `The same on ${imageNodeName}`, color: 2 },
   { name: 'own_client', label: 'Highwater, own client', color: 4 },
   { name: 'kafka', label: 'Kafka, franz-go', color: 1 },
   { name: 'nats', label: 'NATS, nats.go', color: 5 },
@@ -42,10 +45,14 @@ const tabulated = {
 
 function listWins(peerName: 'kafka' | 'nats', figures: Figures): string {
   const wins = Object.entries(tabulated).flatMap(([figure, title]) => {
-    const [ours, peer] = [figures[`same_client_${figure}`], figures[`${peerName}_${figure}`]];
-    if (ours === undefined || peer === undefined) return [];
-    const isRate = figure.endsWith('per_s');
-    return (isRate ? peer > ours : peer < ours) ? [`*${title.replace(/ \(.*/, '')}*`] : [];
+    const beats = (system: string): boolean => {
+      const [ours, peer] = [figures[`${system}_${figure}`], figures[`${peerName}_${figure}`]];
+      if (ours === undefined || peer === undefined) return false;
+      return figure.endsWith('per_s') ? peer > ours : peer < ours;
+    };
+    const name = `*${title.replace(/ \(.*/, '')}*`;
+    if (beats('same_client')) return [name];
+    return beats('image') ? [`${name} (only on ${imageNodeName})`] : [];
   });
   return wins.join('; ') || 'no row of this run';
 }

@@ -1,6 +1,6 @@
 /**
- * `npm run peers`: builds the load driver, and installs Kafka, MirrorMaker, NATS and BullMQ unless they
- * are there. Needs Go, Maven and Java 17. Exits with 1 if a step fails.
+ * `npm run peers`: builds the load driver, and installs Kafka, MirrorMaker, NATS, BullMQ and the
+ * image's version of Node unless they are there. Needs Go, Maven and Java 17. Exits with 1 if a step fails.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -10,6 +10,8 @@ import {
   bullmqVersion,
   driverProgram,
   driverSource,
+  imageNode,
+  imageNodeVersion,
   kafkaJars,
   kafkaVersion,
   mirrorMakerJars,
@@ -50,6 +52,11 @@ function installBullMq(workPath: string): void {
   renameSync(workPath, bullmqPath);
 }
 
+function installNode(workPath: string): void {
+  run('npm', ['install', '--prefix', '.', `node@${imageNodeVersion}`], workPath);
+  renameSync(join(workPath, 'node_modules/node/bin/node'), imageNode);
+}
+
 function buildDriver(): void {
   run('go', ['build', '-buildvcs=false', '-o', driverProgram, '.'], driverSource);
 }
@@ -84,6 +91,7 @@ const peers = [
   },
   { name: `NATS ${natsVersion}`, isInstalled: existsSync(natsServer), install: installNats },
   { name: `BullMQ ${bullmqVersion}`, isInstalled: existsSync(bullmqPath), install: installBullMq },
+  { name: `Node ${imageNodeVersion}`, isInstalled: existsSync(imageNode), install: installNode },
 ];
 mkdirSync(peersPath, { recursive: true });
 for (const { name, isInstalled, install } of peers) {

@@ -10,6 +10,8 @@ import { fileURLToPath } from 'node:url';
 export const kafkaVersion = '4.3.1';
 export const bullmqVersion = '6.9.0';
 export const natsVersion = 'v2.15.2';
+/** A release of the major version in deploy/Dockerfile. */
+export const imageNodeVersion = '24.24.0';
 
 /**
  * The install directory, which checkouts can share through BENCH_PEERS. The variable has no
@@ -22,6 +24,7 @@ export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
 export const mirrorMakerJars = join(peersPath, `mirror-maker-${kafkaVersion}`);
 export const bullmqPath = join(peersPath, `bullmq-${bullmqVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
+export const imageNode = join(peersPath, `node-${imageNodeVersion}`);
 export const driverProgram = join(peersPath, 'driver');
 export const driverSource = fileURLToPath(new URL('../driver', import.meta.url));
 

@@ -25,6 +25,8 @@ export interface ProcessClusterOptions {
   readonly directory?: string;
   /** Script to run for each node. Defaults to the built `highwater` executable. */
   readonly program?: string;
+  /** The Node executable. Defaults to that of this process. */
+  readonly execPath?: string;
   /** Defaults to the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv;
   /** Receives the IPC messages of a `program` that sends any. */
@@ -93,6 +95,7 @@ export class ProcessCluster {
           ]),
           logPath: join(directory, `node-${plan.id}.log`),
           directory,
+          execPath: options.execPath,
           onMessage: (message) => options.onMessage?.(plan.id, message),
           ...(options.program === undefined ? {} : { program: options.program }),
           ...(options.environment === undefined ? {} : { environment: options.environment }),

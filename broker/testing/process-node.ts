@@ -15,6 +15,8 @@ export interface ProcessNodeOptions {
   readonly logPath: string;
   /** Script to run. Defaults to the built `highwater` executable. */
   readonly program?: string;
+  /** The Node executable. Defaults to that of this process. */
+  readonly execPath?: string | undefined;
   /** Defaults to the environment of this process. */
   readonly environment?: NodeJS.ProcessEnv;
   /** Working directory. Defaults to that of this process. */
@@ -85,7 +87,8 @@ export class ProcessNode {
     if (this.#isClosed) return;
     const { settings, program, environment, directory, logPath } = this.#options;
     const flags = [...settings].flatMap(([name, value]) => [`--${name}`, value]);
-    const child = spawn(process.execPath, [program ?? defaultProgram, 'server', ...flags], {
+    const { execPath = process.execPath } = this.#options;
+    const child = spawn(execPath, [program ?? defaultProgram, 'server', ...flags], {
       env: environment ?? process.env,
       // The IPC channel closes when this process exits, which stops the node.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],

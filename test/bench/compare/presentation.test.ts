@@ -6,7 +6,7 @@ describe('presentComparison', () => {
   const { table } = presentComparison({ figures, samples: {}, parity: {} });
 
   test('omits unmeasured rows and marks unmeasured systems', () => {
-    expect(table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '600', '–']]);
+    expect(table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '–', '600', '–']]);
   });
 
   test('lists higher rates and lower costs as wins for Kafka', () => {
@@ -22,5 +22,11 @@ describe('presentComparison', () => {
       parity: {},
     });
     expect(summary).toContain(': *Read*; *Write latency at half load, p99*.');
+  });
+
+  test("lists a row that Kafka wins only against the image's version of Node", () => {
+    const rates = { same_client_lz4_per_s: 3, kafka_lz4_per_s: 2, image_lz4_per_s: 1 };
+    const { summary } = presentComparison({ figures: rates, samples: {}, parity: {} });
+    expect(summary).toContain(': *Write with lz4* (only on Node 24).');
   });
 });
