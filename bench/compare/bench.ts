@@ -11,7 +11,14 @@ import { HeapProbe } from '../harness/request-costs.ts';
 import { type Contenders, Rounds } from '../harness/rounds.ts';
 import { driverNote, driverValueBytes } from '../load/driver.ts';
 import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
-import { driverProgram, imageNode, imageNodeVersion, kafkaVersion, natsVersion, requireInstalled } from '../peers/locations.ts';
+import {
+  driverProgram,
+  imageNode,
+  imageNodeVersion,
+  kafkaVersion,
+  natsVersion,
+  requireInstalled,
+} from '../peers/locations.ts';
 import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cluster.ts';
 import { presentComparison } from './presentation.ts';
 import { type Flush, partitionCount, System } from './system.ts';
@@ -230,14 +237,20 @@ class Comparison {
 
   async workload(name: WorkloadName): Promise<void> {
     const rounds = this.#rounds;
-    const lasting = (length: number): Round => (system) => system.run(workloads[name], length * this.#seconds);
+    const lasting =
+      (length: number): Round =>
+      (system) =>
+        system.run(workloads[name], length * this.#seconds);
     // Kafka's rate of small requests rises so slowly that rounds agree long before it is warm.
     if (name === 'awaited')
       await rounds.warmUp(1, {
         ...this.#contenders(highwaterSystems, 'long_load', lasting(3)),
         ...this.#contenders(['kafka'], 'long_load', lasting(25)),
       });
-    await rounds.warmUpUntilStable('cpu_us_per_record', this.#contenders(['kafka'], name, lasting(1)));
+    await rounds.warmUpUntilStable(
+      'cpu_us_per_record',
+      this.#contenders(['kafka'], name, lasting(1)),
+    );
     await rounds.warmUp(2, this.#contenders(highwaterSystems, name, lasting(1)));
     await rounds.measure(this.#roundCount, this.#contenders(everySystem, name, lasting(1)));
     for (const figure of Object.keys(workloadGoals[name]))
@@ -266,13 +279,18 @@ class Comparison {
     const rounds = this.#rounds;
     const seconds = this.#seconds;
     if (!this.#context.rows.includes('throughput')) await this.throughput();
-    const rate = Math.min(...everySystem.map((name) => rounds.median(`${name}_produce_MB_per_s`))) / 2;
+    const rate =
+      Math.min(...everySystem.map((name) => rounds.median(`${name}_produce_MB_per_s`))) / 2;
     if (Number.isNaN(rate)) throw new Error('the rate depends on the throughput row, which failed');
     const round: Round = (system) => system.latency(rate, seconds);
     // A light load makes as many requests, and leaves CPU time for the JIT compilers.
     await rounds.warmUp(1, {
-      ...this.#contenders(highwaterSystems, 'light_load', (system) => system.latency(rate / 4, seconds)),
-      ...this.#contenders(['kafka'], 'light_load', (system) => system.latency(rate / 4, 5 * seconds)),
+      ...this.#contenders(highwaterSystems, 'light_load', (system) =>
+        system.latency(rate / 4, seconds),
+      ),
+      ...this.#contenders(['kafka'], 'light_load', (system) =>
+        system.latency(rate / 4, 5 * seconds),
+      ),
     });
     await rounds.warmUp(1, this.#contenders(everySystem, 'latency', round));
     await rounds.measure(
@@ -308,8 +326,12 @@ class Comparison {
     const round: Round = (system) => system.transactions(seconds);
     // One producer warms a coordinator so slowly that rounds agree while it is still speeding up.
     await rounds.warmUp(1, {
-      ...this.#contenders(highwaterSystems, 'many_producers', (system) => system.transactions(2 * seconds, 8)),
-      ...this.#contenders(['kafka'], 'many_producers', (system) => system.transactions(12 * seconds, 8)),
+      ...this.#contenders(highwaterSystems, 'many_producers', (system) =>
+        system.transactions(2 * seconds, 8),
+      ),
+      ...this.#contenders(['kafka'], 'many_producers', (system) =>
+        system.transactions(12 * seconds, 8),
+      ),
     });
     await rounds.warmUpUntilStable('per_s', this.#contenders(['kafka'], 'transactions', round));
     await rounds.warmUp(1, this.#contenders(highwaterSystems, 'transactions', round));
@@ -346,7 +368,10 @@ class Comparison {
     const round: Round = (system) => system.killLeader();
     await this.#rounds.measure(this.#roundCount, this.#contenders(highwaterSystems, 'kill', round));
     // Kafka's gap is set by its session timeout, and each trial takes about half a minute.
-    await this.#rounds.measure(this.#context.isQuick ? 1 : 3, this.#contenders(['kafka'], 'kill', round));
+    await this.#rounds.measure(
+      this.#context.isQuick ? 1 : 3,
+      this.#contenders(['kafka'], 'kill', round),
+    );
   }
 
   async #warmUp(): Promise<void> {

@@ -11,7 +11,7 @@ import {
   drive,
   driverValueBytes,
 } from '../load/driver.ts';
-import { checkTally, measureWriteAndRead } from '../load/load-cluster.ts';
+import { checkTally, cpuSecondsOfAll, measureWriteAndRead } from '../load/load-cluster.ts';
 
 export type Flush = 'os' | 'ack';
 
@@ -121,11 +121,20 @@ export class System {
     });
   }
 
+  /** Fills a topic, and returns a round that reads it `times` times from the page cache. */
+  async prepareRead(records: number, times: number): Promise<() => Promise<Figures>> {
+    const { topic, written } = await this.#fillTopic(records);
+    return async () => {
+      const cpuBefore = cpuSecondsOfAll(this.#cluster.nodes);
+      for (let left = times; left > 0; left--) checkTally(written, await drive('consume', topic));
+      const gigabytes = (times * records * driverValueBytes) / 1e9;
+      return { cpu_s_per_GB: (cpuSecondsOfAll(this.#cluster.nodes) - cpuBefore) / gigabytes };
+    };
+  }
+
   /** Fills a topic, and returns a round in which a new share group acknowledges all its records. */
   async prepareQueue(records: number): Promise<() => Promise<Figures>> {
-    const { topic } = await this.#createTopic(partitionCount, 'os');
-    const written = await drive('produce', topic, { records });
-    await finishWriteback();
+    const { topic, written } = await this.#fillTopic(records);
     return async () => {
       const acknowledged = await drive('share', topic, { clients: shareConsumers });
       checkTally(written, acknowledged);
@@ -152,6 +161,13 @@ export class System {
       checkTally(written, await drive('consume', topic));
       return { gap_ms: written.maxGapMs };
     });
+  }
+
+  async #fillTopic(records: number): Promise<{ topic: DriverTopic; written: DriverResult }> {
+    const { topic } = await this.#createTopic(partitionCount, 'os');
+    const written = await drive('produce', topic, { records });
+    await finishWriteback();
+    return { topic, written };
   }
 
   async #measureRead(topic: DriverTopic): Promise<Figures> {

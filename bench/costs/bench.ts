@@ -18,27 +18,28 @@ const comparedFigures = [
   'read_cpu_us_per_record',
   'produce_cpu_s_per_GB_nodes',
   'consume_cpu_s_per_GB_nodes',
+  'cpu_s_per_GB',
 ];
+/** A gigabyte takes so few requests that V8 optimizes their code only after ten or so. */
+const readsPerRound = 5;
 
 export const costsBench: Bench = {
   name: 'costs',
   purpose:
     'Broker CPU, allocation and system calls per request. Set BENCH_BASELINE to a built checkout to compare with it.',
   goals: [],
-  rows: [...workloadNames, 'bulk'],
+  rows: [...workloadNames, 'bulk', 'read'],
   async run(context) {
     requireInstalled(driverProgram);
     await using ours = await startBuild(context, '.');
     await using baseline = baselinePath ? await startBuild(context, baselinePath) : undefined;
     const rounds = new Rounds(context);
     for (const row of context.rows) {
-      const round = ({ system }: { readonly system: System }) =>
-        isWorkload(row)
-          ? system.run(workloads[row], 5 * context.scale)
-          : system.throughput(Math.ceil(1_000_000 * context.scale), 'os');
+      const prepare = ({ system }: { readonly system: System }) =>
+        prepareRound(system, row, context.scale);
       const contenders = {
-        [row]: () => round(ours),
-        ...(baseline && { [`baseline_${row}`]: () => round(baseline) }),
+        [row]: await prepare(ours),
+        ...(baseline && { [`baseline_${row}`]: await prepare(baseline) }),
       };
       await rounds.warmUp(context.isQuick ? 1 : 3, contenders);
       await rounds.measure(context.isQuick ? 3 : 5, contenders);
@@ -47,10 +48,23 @@ export const costsBench: Bench = {
     }
     return {
       ...rounds.summarize(),
-      parity: { node_flags: 'none', client: driverNote, ...workloadNotes },
+      parity: {
+        node_flags: 'none',
+        client: driverNote,
+        ...workloadNotes,
+        bulk: 'writes 1 GB to a new topic, and reads it',
+        read: `reads the same 1 GB ${readsPerRound} times a round, from the page cache`,
+      },
     };
   },
 };
+
+async function prepareRound(system: System, row: string, scale: number) {
+  const records = Math.ceil(1_000_000 * scale);
+  if (row === 'read') return system.prepareRead(records, readsPerRound);
+  if (isWorkload(row)) return () => system.run(workloads[row], 5 * scale);
+  return () => system.throughput(records, 'os');
+}
 
 async function startBuild(context: BenchContext, checkout: string) {
   const manifest = JSON.parse(readFileSync(resolve(checkout, 'package.json'), 'utf8')) as {
