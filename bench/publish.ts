@@ -23,7 +23,7 @@ async function publish(path: string): Promise<void> {
     throw new Error(`${path} is not a report of compare or sustained`);
   if (!report.valid) throw new Error(`${path} is not valid: ${report.invalid.join('; ')}`);
   if ('skipped' in report.parity) throw new Error(`${path} is incomplete; run without --rows`);
-  const { charts, table, summary, headline } = presentation;
+  const { charts, table, summary, headline, highlights = [] } = presentation;
   await writeFile(`docs/images/${name}.svg`, drawReport(report, charts));
   await replaceSection(page, name, table ? `${markdownTable(table)}\n\n${summary}` : summary);
   if (headline === undefined) return;
@@ -34,6 +34,7 @@ async function publish(path: string): Promise<void> {
       'headline',
       `With three nodes and the client sharing ${cores} cores, ${headline}`,
     );
+  await replaceSection('README.md', name, markdownTable(highlights));
   await replaceSection(
     page,
     'machine',

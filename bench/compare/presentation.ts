@@ -43,16 +43,26 @@ const tabulated = {
   kill_gap_ms: 'Write stall when the leader is killed (ms)',
 };
 
-function listWins(peerName: 'kafka' | 'nats', figures: Figures): string {
+type Peer = 'kafka' | 'nats';
+
+function beats(peerName: Peer, system: string, figure: string, figures: Figures): boolean {
+  const [ours, peer] = [figures[`${system}_${figure}`], figures[`${peerName}_${figure}`]];
+  if (ours === undefined || peer === undefined) return false;
+  return figure.endsWith('per_s') ? peer > ours : peer < ours;
+}
+
+/** Whether either peer beats Highwater on either version of Node. */
+function isLost(figure: string, figures: Figures): boolean {
+  return ['same_client', 'image'].some(
+    (system) => beats('kafka', system, figure, figures) || beats('nats', system, figure, figures),
+  );
+}
+
+function listWins(peer: Peer, figures: Figures): string {
   const wins = Object.entries(tabulated).flatMap(([figure, title]) => {
-    const beats = (system: string): boolean => {
-      const [ours, peer] = [figures[`${system}_${figure}`], figures[`${peerName}_${figure}`]];
-      if (ours === undefined || peer === undefined) return false;
-      return figure.endsWith('per_s') ? peer > ours : peer < ours;
-    };
     const name = `*${title.replace(/ \(.*/, '')}*`;
-    if (beats('same_client')) return [name];
-    return beats('image') ? [`${name} (only on ${imageNodeName})`] : [];
+    if (beats(peer, 'same_client', figure, figures)) return [name];
+    return beats(peer, 'image', figure, figures) ? [`${name} (only on ${imageNodeName})`] : [];
   });
   return wins.join('; ') || 'no row of this run';
 }
@@ -84,6 +94,15 @@ export function presentComparison({ figures, samples }: BenchOutcome): Presentat
       title,
       bars: bars(figure),
     })),
+    highlights: [
+      ['', ...systems.map(({ label }) => label)],
+      ...measured(tabulated)
+        .filter(([figure]) => figure in charted || isLost(figure, figures))
+        .map(([figure, title]) => [
+          title,
+          ...systems.map(({ name }) => formatFigure(figures[`${name}_${figure}`])),
+        ]),
+    ],
     table: [
       ['', ...systems.map(({ label }) => label)],
       ...measured(tabulated).map(([figure, title]) => [

@@ -29,6 +29,8 @@ export interface Presentation {
   readonly charts: readonly Chart[];
   /** A header, followed by the rows. */
   readonly table?: ReadonlyArray<readonly string[]>;
+  /** A shorter table, for the README. */
+  readonly highlights?: ReadonlyArray<readonly string[]>;
   /** A paragraph of Markdown. */
   readonly summary: string;
   /** The main result for the README. It continues a sentence that names the machine. */

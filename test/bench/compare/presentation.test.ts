@@ -24,6 +24,17 @@ describe('presentComparison', () => {
     expect(summary).toContain(': *Read*; *Write latency at half load, p99*.');
   });
 
+  test("keeps a minor row in the README's table only if a peer wins it", () => {
+    const won = { same_client_lz4_per_s: 3, kafka_lz4_per_s: 2 };
+    const lost = { same_client_zstd_per_s: 2, kafka_zstd_per_s: 3 };
+    const { highlights } = presentComparison({
+      figures: { ...won, ...lost },
+      samples: {},
+      parity: {},
+    });
+    expect(highlights?.slice(1).map(([title]) => title)).toEqual(['Write with zstd (records/s)']);
+  });
+
   test("lists a row that Kafka wins only against the image's version of Node", () => {
     const rates = { same_client_lz4_per_s: 3, kafka_lz4_per_s: 2, image_lz4_per_s: 1 };
     const { summary } = presentComparison({ figures: rates, samples: {}, parity: {} });
