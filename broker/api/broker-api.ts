@@ -76,6 +76,7 @@ export interface BrokerApiOptions
   readonly inspectionWorker?: InspectionWorker | undefined;
   readonly autoCreateTopics?: boolean;
   readonly lostLeaders?: ReadonlyMap<NodeId, number>;
+  readonly closedLinks?: ReadonlyMap<NodeId, number>;
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly random: Random;

@@ -293,6 +293,7 @@ export class BrokerRole {
       inspectionWorker: runtime.inspectionWorker,
       autoCreateTopics: this.#options.autoCreateTopics,
       lostLeaders: this.#replicaRuntime.streams.lostLeaders,
+      closedLinks: this.#options.endpoint.closedAtMs,
       partitions: hostedPartitions(nodeId, image, replicas),
       storage: replicas,
       queueHolds: this.#queueHolds,

@@ -12,6 +12,7 @@
  */
 
 import { formatHostPort } from '../model/host-port.ts';
+import type { NodeId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type {
@@ -54,6 +55,7 @@ export function createLinkEndpoint(options: LinkEndpointOptions): LinkEndpoint {
 }
 
 class Endpoint implements LinkEndpoint {
+  readonly closedAtMs = new Map<NodeId, number>();
   readonly #options: LinkEndpointOptions;
   readonly #timings: LinkTimings;
   readonly #dials: DialScheduler;
@@ -190,7 +192,8 @@ class Endpoint implements LinkEndpoint {
   }
 
   #onLinkDown(peer: PeerIdentity, remote: string, reason: LinkCloseReason, detail: string): void {
-    const { logger } = this.#options;
+    const { logger, clock } = this.#options;
+    this.closedAtMs.set(peer.nodeId, clock.now());
     const fields = { peer: peer.nodeId, incarnation: peer.incarnationId, reason, detail, remote };
     if (reason === 'closed' || reason === 'local')
       logger.info('link-down', 'Peer link closed.', fields);

@@ -50,6 +50,8 @@ export interface LinkEndpoint {
   open(to: PeerAddress, kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream;
   /** Subscribes to link state changes. A closed link suggests a dead peer but does not prove it. */
   watch(watcher: LinkWatcher): void;
+  /** When a link to each peer last closed. Those of a crashed process close one after another. */
+  readonly closedAtMs: ReadonlyMap<NodeId, number>;
   /** Closes every link, without hanging on unresponsive peers. */
   close(): Promise<void>;
 }

@@ -21,6 +21,8 @@ interface RoutingApiOptions extends MetadataApiOptions {
   readonly autoCreateTopics?: boolean;
   /** When this broker lost its connection to each leader that it follows. */
   readonly lostLeaders?: ReadonlyMap<NodeId, number>;
+  /** When any link to each node last closed, which can precede that by a few ticks. */
+  readonly closedLinks?: ReadonlyMap<NodeId, number>;
 }
 
 export interface LiveCluster {
@@ -39,6 +41,8 @@ export type TopicLookup =
 const controllerWaitMs = 2000;
 /** How long after losing a leader this broker expects its successors to be elected. */
 const failoverWaitMs = 1000;
+/** How long after one link of a crashed node has closed the others may stay open. */
+const linkCloseWaitMs = 100;
 /** Per request. The client's next request creates more. */
 const maxAutoCreatedTopics = 100;
 
@@ -151,10 +155,22 @@ export class RoutingApi {
    * A client asks for metadata as soon as its leader crashes. If it is given the dead leader again, it
    * backs off for much longer than the election takes, so the response waits for the result.
    */
-  async #waitForFailover({ signal }: RequestContext, refs: readonly TopicRef[]): Promise<void> {
-    const { metadata, clock, lostLeaders = [] } = this.#options;
-    for (const [node, lostAtMs] of [...lostLeaders]) {
-      const deadlineMs = lostAtMs + failoverWaitMs;
+  async #waitForFailover(context: RequestContext, refs: readonly TopicRef[]): Promise<void> {
+    const { closedLinks = [], lostLeaders = [] } = this.#options;
+    await this.#waitForSuccessors(context, refs, closedLinks, linkCloseWaitMs);
+    await this.#waitForSuccessors(context, refs, lostLeaders, failoverWaitMs);
+  }
+
+  /** Waits until none of these nodes leads the topics, but only for `waitMs` after it was lost. */
+  async #waitForSuccessors(
+    { signal }: RequestContext,
+    refs: readonly TopicRef[],
+    losses: Iterable<readonly [NodeId, number]>,
+    waitMs: number,
+  ): Promise<void> {
+    const { metadata, clock } = this.#options;
+    for (const [node, lostAtMs] of [...losses]) {
+      const deadlineMs = lostAtMs + waitMs;
       if (deadlineMs <= clock.now()) continue;
       const isAffected = (ref: TopicRef): boolean =>
         [...(lookUpTopic(metadata.image, ref)?.partitions.values() ?? [])].some(

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { findCoordinatorApi } from '../../../../proto/kafka/messages/groups.ts';
 import { metadataApi } from '../../../../proto/kafka/messages/records.ts';
+import { nodeId } from '../../../../proto/model/ids.ts';
 import { recordsFixture, topic } from './records-fixture.ts';
 
 describe('Metadata', () => {
@@ -48,6 +49,29 @@ describe('Metadata', () => {
       { partitions: [{ leaderId: 3 }] },
     ]);
   });
+
+  // The moment of the crash decides which link closes first.
+  it.each([200, 400, 600, 800])(
+    'also waits if only one link has closed after a crash at %i ms',
+    async (crashMs) => {
+      const { connect, cluster, client, run, time } = await recordsFixture();
+      const { network, reached } = cluster.world;
+      // Node 2 follows this topic over its second link to node 3.
+      await run(client.admin.createTopic({ name: 'other', assignment: [[3, 2]] }));
+      await time.advance(500);
+      using connection = await connect(2);
+      network.setDelay(nodeId(3), nodeId(1), { latencyMs: 200, jitterMs: 0 });
+      network.setDelay(nodeId(3), nodeId(2), { latencyMs: 1, jitterMs: 80 });
+      await time.advance(crashMs);
+      reached.clear();
+      cluster.node(3)?.kill();
+      while (!reached.has('link-down closed')) await time.advance(1);
+      const { topics } = await run(
+        connection.send(metadataApi, 12, { topics: [{ name: 'other' }] }),
+      );
+      expect(topics).toMatchObject([{ partitions: [{ leaderId: 2 }] }]);
+    },
+  );
 
   it('lists the groups topic as an empty __consumer_offsets, and reserves only exact names', async () => {
     const { send, fetch, run, client, time } = await recordsFixture();
