@@ -134,7 +134,9 @@ describe('tracing', () => {
     expect(spans('send late')[0]?.attributes['error.type']).toBe('INVALID_REQUEST');
   });
 
-  it('adds headers to bulk writes, but not without an SDK or when turned off', async () => {
+  it('adds headers to bulk writes, but not without an SDK or when turned off', {
+    tags: 'slow',
+  }, async () => {
     const withoutSdk = await connectWithTopics(['events']);
     startSdk();
     const traced = trace.setSpan(context.active(), trace.getTracer('test').startSpan('import'));

@@ -44,7 +44,7 @@ async function originalAndCopy(sessionMs: number) {
 }
 
 describe('two processes with the same broker ID', () => {
-  it('the second process is rejected while the first is alive', async () => {
+  it('the second process is rejected while the first is alive', { tags: 'slow' }, async () => {
     const { original, startCopy } = await originalAndCopy(60_000);
     const reason = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
     await readinessOf(await startCopy()).toEqual([expect.stringContaining(reason)]);

@@ -55,7 +55,9 @@ describe('failover', () => {
     expect(values).toEqual(['before', 'after']);
   });
 
-  it('replicates to an empty follower when the log start offset of the leader is inside a batch', async () => {
+  it('replicates to an empty follower when the log start offset of the leader is inside a batch', {
+    tags: 'slow',
+  }, async () => {
     const cluster = await startCluster({ nodes: 3 });
     const hw = await connect({ brokers: cluster.brokers });
     try {

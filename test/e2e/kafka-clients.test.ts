@@ -111,7 +111,9 @@ describe('a pipelining Kafka producer', () => {
 });
 
 describe('kafkajs', () => {
-  it('creates its topic, survives a leader failover and sees the same records as the native client', async () => {
+  it('creates its topic, survives a leader failover and sees the same records as the native client', {
+    tags: 'slow',
+  }, async () => {
     const topic = 'events';
     const received: Row[] = [];
     const send = await startKafkajs(topic, received);

@@ -63,7 +63,9 @@ describe('offset commits by non-members', () => {
     });
   });
 
-  it('hides the offsets of a deleted topic, even after it is recreated', async () => {
+  it('hides the offsets of a deleted topic, even after it is recreated', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers });
     const create = (name: string) =>

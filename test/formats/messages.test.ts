@@ -115,7 +115,7 @@ describe("a coordinator's record", () => {
       expect(machine.encode(removal)).toEqual({ key: stored.key, value: null });
   }
 
-  it('round-trips in __groups, under exactly one kind of key', () => {
+  it('round-trips in __groups, under exactly one kind of key', { tags: 'slow' }, () => {
     const kinds = Object.values(schema.lookupEnum('GroupRecordKind').values).map(
       group.GroupRecordKind.fromWire,
     );

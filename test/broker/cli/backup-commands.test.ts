@@ -248,7 +248,9 @@ it('a restore does not adopt a default replication factor that the cluster canno
   await cluster.hw.admin.createTopic({ name: 'later' });
 });
 
-it('a takeover from a running cluster is refused, and leaves it healthy', async () => {
+it('a takeover from a running cluster is refused, and leaves it healthy', {
+  tags: 'slow',
+}, async () => {
   const bucket = join(root, 'alive');
   await using production = await open(bucket, { 'backup-interval-ms': '200' });
   await production.hw.admin.createTopic({ name: 'orders', partitions: 1, config: remote });
@@ -308,7 +310,9 @@ describe('in a cluster that is in use', () => {
     expect(code).not.toBe(0);
   });
 
-  it('topic restore brings back a deleted topic from a copy that was appended to', async () => {
+  it('topic restore brings back a deleted topic from a copy that was appended to', {
+    tags: 'slow',
+  }, async () => {
     const { hw, run } = cluster;
     await hw.admin.createTopic({
       name: 'stock',
@@ -324,7 +328,9 @@ describe('in a cluster that is in use', () => {
     expect(await readAll(hw, 'stock')).toEqual(['0 1', '1 2']);
   });
 
-  it('backup list shows which points are held, with or without the cluster', async () => {
+  it('backup list shows which points are held, with or without the cluster', {
+    tags: 'slow',
+  }, async () => {
     const { hw, run } = cluster;
     const { sequence } = await hw.admin.backups.create();
     await run(`backup hold ${sequence}`);
@@ -335,7 +341,9 @@ describe('in a cluster that is in use', () => {
     expect((await run('backup list')).output).not.toMatch(held);
   });
 
-  it('a damaged object is reported, and stops a restore until it is repaired or given up', async () => {
+  it('a damaged object is reported, and stops a restore until it is repaired or given up', {
+    tags: 'slow',
+  }, async () => {
     const { hw, run } = cluster;
     const damaged = await copyOfBucket('damaged');
     const from = `--from file://${damaged}`;

@@ -18,7 +18,9 @@ async function loadedLibraries(...command: string[]): Promise<string> {
 }
 
 describe('bundled CLI', () => {
-  it('loads LMDB for the server command but not for client commands', async () => {
+  it('loads LMDB for the server command but not for client commands', {
+    tags: 'slow',
+  }, async () => {
     expect(await loadedLibraries('server')).toContain('lmdb');
     expect(await loadedLibraries('topic', 'list')).not.toContain('lmdb');
   });

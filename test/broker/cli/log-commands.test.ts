@@ -40,7 +40,9 @@ async function run(command: Command, ...args: readonly string[]) {
 }
 
 describe('highwater log', () => {
-  it('dump prints each record on one line, with control characters escaped', async () => {
+  it('dump prints each record on one line, with control characters escaped', {
+    tags: 'slow',
+  }, async () => {
     const { data, log } = await stoppedWithRecords();
     const { code, output } = await run(logDumpCommand, log, '--records', '--data', data);
     expect(output).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1`);

@@ -45,7 +45,7 @@ describe('highwater cluster recover', () => {
     expect(err).toContain('expected host:port');
   });
 
-  it('reports that the meta store of the node has been lost', async () => {
+  it('reports that the meta store of the node has been lost', { tags: 'slow' }, async () => {
     await rm(join(data, 'meta'), { recursive: true });
     expect((await recover()).err).toContain('is not the data directory');
     await expect(startSingleNode(data)).rejects.toMatchObject({ code: 'CORRUPT_LOG' });

@@ -88,7 +88,7 @@ describe('web console client pool', () => {
     rmSync(folder, { recursive: true });
   });
 
-  it('reconnects after the certificates and their CA are rotated', async () => {
+  it('reconnects after the certificates and their CA are rotated', { tags: 'slow' }, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'highwater-own-clients-'));
     const install = (name: string, ca: string): void => {
       copyFileSync(pem(name), join(folder, 'node.pem'));

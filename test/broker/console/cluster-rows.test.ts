@@ -54,7 +54,7 @@ function countMapSteps(work: () => void): number {
 }
 
 describe('web console cluster view', () => {
-  it('removes each deleted topic in constant time', () => {
+  it('removes each deleted topic in constant time', { tags: 'slow' }, () => {
     const rows = new ClusterRows();
     const empty = clusterOf(1);
     const full = after(empty, ...created);

@@ -134,7 +134,9 @@ describe('restarting a node', () => {
     await startAndStop();
   });
 
-  it('keeps the clean shutdown marker when a wrong node ID or a busy port fails the start', async () => {
+  it('keeps the clean shutdown marker when a wrong node ID or a busy port fails the start', {
+    tags: 'slow',
+  }, async () => {
     await startAndStop();
     const other = createServer();
     await new Promise<void>((done) => other.listen(0, '127.0.0.1', done));
@@ -181,7 +183,9 @@ describe('restarting a node', () => {
     await directory.release();
   });
 
-  it('fails every start of a controller whose meta store was deleted', async () => {
+  it('fails every start of a controller whose meta store was deleted', {
+    tags: 'slow',
+  }, async () => {
     await startAndStop();
     await rm(join(data, 'meta'), { recursive: true });
     for (const _ of ['first', 'again'])

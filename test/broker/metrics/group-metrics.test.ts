@@ -21,7 +21,9 @@ async function scrape(addresses: readonly string[], metric: string): Promise<str
 }
 
 describe('consumer lag metrics', () => {
-  it('cover each partition once, including those that the coordinator does not host', async () => {
+  it('cover each partition once, including those that the coordinator does not host', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
     await client.admin.createTopic({ name: 't', assignment: [[1], [2]] });

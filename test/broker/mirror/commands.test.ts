@@ -89,7 +89,9 @@ it('signs in to a source with PLAIN over TLS, if it can verify the certificate',
   );
 });
 
-it('copies records, offsets and ACLs with only the documented rights, and ends once they are promoted', async () => {
+it('copies records, offsets and ACLs with only the documented rights, and ends once they are promoted', {
+  tags: 'slow',
+}, async () => {
   const [port] = await freePorts(1);
   let log = '';
   const sink = {

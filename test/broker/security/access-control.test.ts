@@ -159,7 +159,9 @@ describe('reloading the tokens file', () => {
     await client.close();
   });
 
-  it('fails an active producer and group member with UNAUTHENTICATED after revocation', async () => {
+  it('fails an active producer and group member with UNAUTHENTICATED after revocation', {
+    tags: 'slow',
+  }, async () => {
     const hw = await connect({ brokers: [node.addresses.grpc], token: 'leaked' });
     await hw.admin.createTopic({ name: 'orders', partitions: 1, replicationFactor: 1 });
     const producer = hw.producer();

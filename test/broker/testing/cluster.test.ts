@@ -18,7 +18,7 @@ describe('startCluster', () => {
 
   afterAll(() => rm(data, { recursive: true, force: true }));
 
-  it('cleans up when a port is in use, and starts once it is free', async () => {
+  it('cleans up when a port is in use, and starts once it is free', { tags: 'slow' }, async () => {
     await (await startCluster({ nodes: 2, data })).close();
     const { ports } = JSON.parse(await readFile(join(data, 'cluster.json'), 'utf8')) as {
       readonly ports: readonly number[];
@@ -31,7 +31,7 @@ describe('startCluster', () => {
     expect(cluster.brokers).toHaveLength(2);
   });
 
-  it('does not leak a node that is restarting during close()', async () => {
+  it('does not leak a node that is restarting during close()', { tags: 'slow' }, async () => {
     const cluster = await startCluster({ nodes: 1, data: join(data, 'one') });
     const restarted = cluster.restart(1).catch((error: unknown) => error);
     await cluster.close();
@@ -39,7 +39,7 @@ describe('startCluster', () => {
     await (await startCluster({ data: join(data, 'one') })).close();
   });
 
-  it('close() waits for a concurrent close() or kill() to finish', async () => {
+  it('close() waits for a concurrent close() or kill() to finish', { tags: 'slow' }, async () => {
     const options = { nodes: 1, data: join(data, 'twice') };
     const closed = await startCluster(options);
     const first = closed.close();
@@ -51,7 +51,7 @@ describe('startCluster', () => {
     await Promise.all([first, kill]);
   });
 
-  it('applies concurrent kill() and restart() calls in order', async () => {
+  it('applies concurrent kill() and restart() calls in order', { tags: 'slow' }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const restarted = cluster.restart(1);
     await cluster.kill(1);

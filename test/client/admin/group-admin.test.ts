@@ -10,7 +10,9 @@ import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 
 describe('GroupAdmin.list', () => {
-  it('pages through more groups than fit in one response, in order and without duplicates', async () => {
+  it('pages through more groups than fit in one response, in order and without duplicates', {
+    tags: 'slow',
+  }, async () => {
     const cluster = new FakeCluster(2);
     const count = Math.ceil(limits.maxRpcMessageBytes / limits.maxClientIdBytes);
     const names = Array.from({ length: count }, (_, index) =>

@@ -81,7 +81,9 @@ describe('the default brokers of the CLI', () => {
     },
   );
 
-  it('passes over a silent address, but not one that hangs up as a TLS listener does', async () => {
+  it('passes over a silent address, but not one that hangs up as a TLS listener does', {
+    tags: 'slow',
+  }, async () => {
     const silent = await listen(
       createServer((socket) => socket.resume().on('error', () => undefined)),
     );

@@ -19,7 +19,9 @@ async function leadersOfOrders(options: KafkaClientOptions): Promise<number[]> {
 }
 
 describe('KafkaClient', () => {
-  it('signs in with each mechanism, and explains a refusal without the password', async () => {
+  it('signs in with each mechanism, and explains a refusal without the password', {
+    tags: 'slow',
+  }, async () => {
     const node = await startLoginNode();
     onTestFinished(() => node.stop());
     const [brokers, user] = [[node.address], 'a=,b'];
@@ -33,7 +35,9 @@ describe('KafkaClient', () => {
     });
   });
 
-  it('signs in with a token over TLS, and refuses a broker that it cannot verify', async () => {
+  it('signs in with a token over TLS, and refuses a broker that it cannot verify', {
+    tags: 'slow',
+  }, async () => {
     const pem = (name: string) => packagePath(`test/proto/rpc/grpc/certificates/${name}.pem`);
     const { root, dispose } = await scratch();
     onTestFinished(dispose);

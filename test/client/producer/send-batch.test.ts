@@ -126,7 +126,9 @@ describe('a large sendBatch', () => {
     expect(stored()).toEqual([...inOrder, 'later', 'also later']);
   });
 
-  it('completes even if the array is emptied and the producer is closed', async () => {
+  it('completes even if the array is emptied and the producer is closed', {
+    tags: 'slow',
+  }, async () => {
     const { producer, records, stored } = await setUp();
     const sent = producer.sendBatch(records);
     records.length = 0;
@@ -142,7 +144,7 @@ describe('a large sendBatch', () => {
     expect(stored()).toEqual(inOrder);
   });
 
-  it('skips aborted or invalid records and writes the others', async () => {
+  it('skips aborted or invalid records and writes the others', { tags: 'slow' }, async () => {
     const { producer, records, stored } = await setUp();
     const stop = new AbortController();
     const aborted = rejection(producer.sendBatch(records, { signal: stop.signal }));
@@ -162,7 +164,9 @@ describe('a large sendBatch', () => {
     expect(stored().length).toBeLessThan(count);
   });
 
-  it('fails only the affected record when a property getter throws partway through', async () => {
+  it('fails only the affected record when a property getter throws partway through', {
+    tags: 'slow',
+  }, async () => {
     const { producer, records, stored } = await setUp();
     const throwing = {
       topic: 'orders',

@@ -6,7 +6,9 @@ import { label, numbered } from './workers.ts';
 const stackHeader = 'highwater.dead-letter.stack';
 
 describe('Job.postpone', () => {
-  it('delays a job and its key any number of times, without using an attempt', async () => {
+  it('delays a job and its key any number of times, without using an attempt', {
+    tags: 'slow',
+  }, async () => {
     const q = await startQueue({ attempts: 1, order: 'key' });
     await q.run(
       q.producer.sendBatch(
@@ -74,7 +76,9 @@ describe('a settled job', () => {
 });
 
 describe("a job's dead letter", () => {
-  it('has the stack of an error that was thrown or passed, even after a long message', async () => {
+  it('has the stack of an error that was thrown or passed, even after a long message', {
+    tags: 'slow',
+  }, async () => {
     const q = await startQueue({ attempts: 1 });
     await q.send('thrown', 'long', 'rejected', 'retried', 'text');
     void q.client.queue('mail').run(function chargeCard(job) {

@@ -7,7 +7,9 @@ import { startQueue } from './queue-cluster.ts';
 import { connectWorker, hang, label } from './workers.ts';
 
 describe('QueueWorker.run', () => {
-  it('acknowledges, retries or rejects each job according to its handler', async () => {
+  it('acknowledges, retries or rejects each job according to its handler', {
+    tags: 'slow',
+  }, async () => {
     const q = await startQueue({ attempts: 2 });
     await q.send('ok', 'flaky', 'broken', 'invalid');
     const seen: string[] = [];

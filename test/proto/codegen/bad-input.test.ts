@@ -125,7 +125,7 @@ describe('decoding untrusted input', () => {
     expect(captureError(() => codec.decode(many))).toMatchObject(invalidRequest);
   });
 
-  it('rejects millions of numbers spread over many lists', () => {
+  it('rejects millions of numbers spread over many lists', { tags: 'slow' }, () => {
     const assignment = field(50, field(10, Buffer.alloc(limits.maxRepeatedElements, 1)));
     const many = Buffer.alloc(assignment.length * 101, assignment);
     expect(captureError(() => CreateTopicRequest.decode(many))).toMatchObject(invalidRequest);

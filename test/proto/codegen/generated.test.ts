@@ -41,7 +41,7 @@ function oracle(name: string): protobuf.Type {
 }
 
 describe('generated code', () => {
-  it('is up to date with the schema', () => {
+  it('is up to date with the schema', { tags: 'slow' }, () => {
     for (const [module, text] of generate(join(proto, 'schema'))) {
       const committed = readFileSync(join(proto, 'generated', module), 'utf8');
       expect(committed, `${module} is stale: run npm run proto`).toBe(text);
@@ -145,7 +145,7 @@ describe('generated code', () => {
     }
   });
 
-  it('throws only INVALID_REQUEST on random input', () => {
+  it('throws only INVALID_REQUEST on random input', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (garbage) => {
         for (const codec of [ProduceRequest, FetchResponse, Failure]) {

@@ -35,7 +35,7 @@ function decodeHex(fields: Fields, hex: string, format = classic) {
 }
 
 describe('Kafka codecs', () => {
-  it('round-trip every version of every request and response', () => {
+  it('round-trip every version of every request and response', { tags: 'slow' }, () => {
     for (const api of kafkaApis)
       for (const version of versionsOf(api)) {
         const header = { version, correlationId: 7, clientId: null };

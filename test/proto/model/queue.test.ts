@@ -24,7 +24,7 @@ const steps = fc.array(
 );
 
 describe('Queue', () => {
-  it('behaves like an array under random operations', () => {
+  it('behaves like an array under random operations', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(steps, (operations) => {
         const queue = new Queue<number>();

@@ -58,7 +58,9 @@ async function start(config: Record<string, string> = {}, sessionMs = 1_000) {
 }
 
 describe('committed reads', () => {
-  it('hide aborted records and stop at an open transaction on every read path', async () => {
+  it('hide aborted records and stop at an open transaction on every read path', {
+    tags: 'slow',
+  }, async () => {
     const { cluster, client, run, send, begin, collect } = await start();
     await (await begin('aborted'))('abort');
     await (await begin('committed'))('commit');

@@ -57,7 +57,7 @@ describe('a member that half-closes its stream right after leaving', () => {
     ...{ topics: ['t'], topicPattern: '', sessionTimeoutMs: 0, generation: 0 },
   };
 
-  it('sees the stream close only once the leave is committed', async () => {
+  it('sees the stream close only once the leave is committed', { tags: 'slow' }, async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);

@@ -90,7 +90,7 @@ describe('clients of a broker that is shutting down', () => {
     );
   });
 
-  it('do not delay the shutdown when idle, and continue afterwards', async () => {
+  it('do not delay the shutdown when idle, and continue afterwards', { tags: 'slow' }, async () => {
     const { time, broker, brokerClient } = await setUp([[2, 3]]);
     const producer = brokerClient.producer();
     const send = (value: string) => producer.send({ topic: 't', value });

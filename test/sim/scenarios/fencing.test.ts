@@ -6,7 +6,9 @@ import type { SimNode } from '../cluster/sim-node.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
 describe('a broker that resumes after a long pause', () => {
-  it('regains its lease only after learning that it was replaced as leader', async () => {
+  it('regains its lease only after learning that it was replaced as leader', {
+    tags: 'slow',
+  }, async () => {
     const both = 'broker,controller';
     const { world, cluster, client } = await startCluster([both, both, both], 2_000);
     const { time } = world;

@@ -39,7 +39,7 @@ describe("a follower's high watermark", () => {
     expect(Math.max(...(await measureDelays(5, false)))).toBeLessThan(2);
   });
 
-  it('waits at most 25 ms for the next batches of a busy stream', async () => {
+  it('waits at most 25 ms for the next batches of a busy stream', { tags: 'slow' }, async () => {
     const longest = Math.max(...(await measureDelays(120, false)));
     expect(longest).toBeGreaterThan(10);
     expect(longest).toBeLessThan(27);

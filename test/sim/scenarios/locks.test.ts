@@ -159,7 +159,7 @@ describe('guarded writes', () => {
     expect((await write(second)).offset).toBe(1n);
   });
 
-  it('are checked in transactions, whose end a fence waits for', async () => {
+  it('are checked in transactions, whose end a fence waits for', { tags: 'slow' }, async () => {
     const { client, producer, run, time } = await setUp({ 'guard.lock': name });
     await run(client.admin.createTopic({ name: 'other' }));
     const guard = { name, token: (await run(client.lock(name))).token };

@@ -29,8 +29,9 @@ describe('a mirror', () => {
     expectSameRecordsUnderFaults,
   );
   it('leaves gaps for aborted records and markers', expectAbortsLeftOut);
-  it('stops at a source that was truncated while it was away', () =>
-    expectTruncationStops({}, false));
+  it('stops at a source that was truncated while it was away', { tags: 'slow' }, () =>
+    expectTruncationStops({}, false),
+  );
   it('stops at a compacted source that is truncated while it runs', slow, () =>
     expectTruncationStops(compacted, true),
   );
@@ -124,7 +125,7 @@ describe('a promotion', () => {
       expect(await ended).toBe(true);
     }));
 
-  it('applies the deletions that the mirror has missed', () =>
+  it('applies the deletions that the mirror has missed', { tags: 'slow' }, () =>
     MirrorScene.play(async (scene) => {
       await scene.source.create('orders');
       await scene.source.send('orders', 'erased', 'kept');
@@ -132,7 +133,8 @@ describe('a promotion', () => {
       await scene.source.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1n });
       await promote(scene.clusters, 0);
       expect(await scene.target.read('orders')).toEqual(['0@1 kept=kept']);
-    }));
+    }),
+  );
 
   it('that was interrupted lets the mirror continue if the source has moved on', () =>
     MirrorScene.play(async (scene) => {

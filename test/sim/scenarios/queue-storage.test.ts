@@ -10,8 +10,11 @@ describe('a queue', () => {
     scenarios.expectLocalJobsRunInOutage(8_000),
   );
 
-  it('delivers a local job that was reserved together with an unreadable one', () =>
-    scenarios.expectReceiveSkipsUnreadableJob());
+  it(
+    'delivers a local job that was reserved together with an unreadable one',
+    { tags: 'slow' },
+    () => scenarios.expectReceiveSkipsUnreadableJob(),
+  );
 
   it('reads a recreated topic in full, even if it started at the latest record', () =>
     scenarios.expectRecreatedTopicIsReadInFull());

@@ -129,13 +129,13 @@ describe('timestamp lookups that outlast one request on a slow disk', () => {
     return { world, client, run };
   }
 
-  it('a group reset keeps partial results across retries', async () => {
+  it('a group reset keeps partial results across retries', { tags: 'slow' }, async () => {
     const { client, run } = await setUp();
     const steps = await run(client.groups.reset('g', { topic: 't', to: since }));
     expect(steps.filter(({ to }) => to === 0n)).toHaveLength(partitions);
   });
 
-  it('a single-partition lookup does not wait behind a large one', async () => {
+  it('a single-partition lookup does not wait behind a large one', { tags: 'slow' }, async () => {
     const { world, client, run } = await setUp();
     const wide = client.groups.reset('g', { topic: 't', to: since });
     await world.time.advance(100);

@@ -125,7 +125,9 @@ async function knowsFirstBatch({ replica, run }: Scenario, node: number): Promis
 }
 
 describe('reads of a tiered topic', () => {
-  it('find uploaded records by offset, timestamp and epoch, on every replica', async () => {
+  it('find uploaded records by offset, timestamp and epoch, on every replica', {
+    tags: 'slow',
+  }, async () => {
     const scenario = await start();
     const { world, cluster, admin, run, replica, upload, read } = scenario;
     await upload('a');
@@ -363,7 +365,7 @@ describe('a replica that lacks the uploaded records', () => {
 });
 
 describe('the bucket', () => {
-  it('loses deleted records, expired records and deleted topics', async () => {
+  it('loses deleted records, expired records and deleted topics', { tags: 'slow' }, async () => {
     const { cluster, admin, topicId, run, until, send, upload, read, objectKeys } = await start();
     await upload('a', 'b', 'c');
     expect(await run(admin.deleteRecords({ ...target, before: 1n }))).toEqual({

@@ -29,7 +29,9 @@ async function leaveOpen({ time }: TransactionCluster, producer: Producer, ...va
 }
 
 describe('producer.transaction', () => {
-  it('publishes a commit, and nothing of a transaction that throws or has a failed send', async () => {
+  it('publishes a commit, and nothing of a transaction that throws or has a failed send', {
+    tags: 'slow',
+  }, async () => {
     const { client, run, output } = await startTransactionCluster();
     const producer = client.producer();
     const leaked = await run(
@@ -103,7 +105,9 @@ describe('producer.transaction', () => {
     expect(client.stats().sendRetries).toBe(sendRetries);
   });
 
-  it('is aborted by its timeout or an operator, and fenced by a successor', async () => {
+  it('is aborted by its timeout or an operator, and fenced by a successor', {
+    tags: 'slow',
+  }, async () => {
     const scenario = await startTransactionCluster();
     const { client, run, time, output, world, leaderOf } = scenario;
     const producer = client.producer({ transactionalId: 'p', transactionTimeoutMs: 1_000 });
@@ -212,7 +216,7 @@ describe('producer.transaction', () => {
 describe('offsets in a transaction', () => {
   const options = { group: 'g', topics: ['in'], from: 'earliest' } as const;
 
-  it('take effect only with the commit', async () => {
+  it('take effect only with the commit', { tags: 'slow' }, async () => {
     const { client, run, time } = await startTransactionCluster();
     const [producer, consumer] = [client.producer(), client.consumer(options)];
     await run(producer.send({ topic: 'in', partition: 0 }));
@@ -237,7 +241,9 @@ describe('offsets in a transaction', () => {
     expect(await committed()).toBe(1n);
   });
 
-  it('do not keep the group from starting on other partitions while they are pending', async () => {
+  it('do not keep the group from starting on other partitions while they are pending', {
+    tags: 'slow',
+  }, async () => {
     const { client, run, time } = await startTransactionCluster();
     const [producer, consumer] = [client.producer(), client.consumer(options)];
     await run(producer.send({ topic: 'in', partition: 0 }));
@@ -291,7 +297,9 @@ describe('offsets in a transaction', () => {
 });
 
 describe('a hanging transaction', () => {
-  it('is aborted by its leader with an event, while a slow one is left alone', async () => {
+  it('is aborted by its leader with an event, while a slow one is left alone', {
+    tags: 'slow',
+  }, async () => {
     const scenario = await startTransactionCluster();
     const { client, cluster, run, time, output, leaderOf } = scenario;
     const commit = await leaveOpen(scenario, client.producer(), 'slow');

@@ -7,7 +7,9 @@ import { startCluster } from './setup.ts';
 describe('unclean.recovery=longest', () => {
   const records = 5;
 
-  it('prefers a replica with records to the last leader, which lost its files', async () => {
+  it('prefers a replica with records to the last leader, which lost its files', {
+    tags: 'slow',
+  }, async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker'],
       3_000,

@@ -64,7 +64,9 @@ describe('MemoryDisk power loss', () => {
     }
   });
 
-  test('may keep, drop, tear and reorder unsynced writes, and extend with zeros', async () => {
+  test('may keep, drop, tear and reorder unsynced writes, and extend with zeros', {
+    tags: 'slow',
+  }, async () => {
     const outcomes = new Set<string>();
     for (let seed = 0; seed < 400; seed++) {
       const { disk, file } = await diskWith('');

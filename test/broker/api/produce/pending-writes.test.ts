@@ -209,7 +209,9 @@ describe('produce requests awaiting acknowledgement', () => {
     expect(driver.log.endOffset).toBe(full + 13);
   });
 
-  it('pauses a stream with too many unacknowledged bytes, and resumes it after acknowledgement', async () => {
+  it('pauses a stream with too many unacknowledged bytes, and resumes it after acknowledgement', {
+    tags: 'slow',
+  }, async () => {
     const { driver, commit, settle, request, dial } = await stalledNode();
     const bytes = batchOfSize(1e6);
     const received: string[] = [];

@@ -8,7 +8,9 @@ import { startLeader } from '../../replication/support/leader-fixture.ts';
 import { apiFixture, serveApi, singlePartition } from '../api-fixture.ts';
 
 describe('ProduceSession backpressure', () => {
-  it('pauses a produce stream when its unacknowledged records reach the byte limit', async () => {
+  it('pauses a produce stream when its unacknowledged records reach the byte limit', {
+    tags: 'slow',
+  }, async () => {
     const rpc = new MemoryRpcFixture();
     let accepted = 0;
     const topic = { topicId: '' as TopicId, name: 'orders', maxBatchBytes: 2 ** 21 };

@@ -67,7 +67,7 @@ describe('publishPoint', () => {
     expect(times(publishAll(1e9, 1e9 + 10, 40))).toEqual([1e9, 1e9 + 10, 1e9 + 11]);
   });
 
-  it('keeps the old points through a flood of requested ones', () => {
+  it('keeps the old points through a flood of requested ones', { tags: 'slow' }, () => {
     let catalog = empty;
     for (let count = 1; count <= 2_000; count++)
       catalog = publish(catalog, count <= 1_000 ? 30_000 * count : 3e7 + 500 * (count - 1_000), {
@@ -87,7 +87,9 @@ describe('publishPoint', () => {
     expect(sequences(setHold(later, 1, undefined))).toEqual([3, 4]);
   });
 
-  it('spaces old points further apart, but keeps the recent and the requested ones', () => {
+  it('spaces old points further apart, but keeps the recent and the requested ones', {
+    tags: 'slow',
+  }, () => {
     let catalog = empty;
     for (let count = 1; count <= 2_880; count++)
       catalog = publish(catalog, 30_000 * count, {

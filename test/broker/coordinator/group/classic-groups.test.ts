@@ -51,7 +51,9 @@ async function stableGroup() {
 }
 
 describe('classic groups', () => {
-  it('limits the member data of all groups together, also after a failover', async () => {
+  it('limits the member data of all groups together, also after a failover', {
+    tags: 'slow',
+  }, async () => {
     const large = {
       rebalanceTimeoutMs: 60_000,
       sessionTimeoutMs: 60_000,

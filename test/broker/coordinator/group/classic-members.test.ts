@@ -33,7 +33,9 @@ async function classicGroup(overrides: Partial<ClassicJoin> = {}, assignment = e
 }
 
 describe('a live group that changes protocol', () => {
-  it('gives each partition one owner, who alone can commit it, through random rolls and failovers', async () => {
+  it('gives each partition one owner, who alone can commit it, through random rolls and failovers', {
+    tags: 'slow',
+  }, async () => {
     let conversions = 0;
     for (let seed = 1; seed <= 4; seed++) conversions += await runMigration(seed);
     expect(conversions).toBeGreaterThan(8);

@@ -40,7 +40,9 @@ async function shardWithGroups(count: number, image = () => withAcl) {
 }
 
 describe('the work of a group coordinator in one tick', () => {
-  it('rebalances pattern groups over several ticks, without indexing the ACLs again', async () => {
+  it('rebalances pattern groups over several ticks, without indexing the ACLs again', {
+    tags: 'slow',
+  }, async () => {
     let image = withAcl;
     const { shard, time, members } = await shardWithGroups(600, () => image);
     const rebalanced = () => members().filter(({ target }) => target.size === 1).length;

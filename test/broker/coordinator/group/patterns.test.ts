@@ -78,7 +78,7 @@ describe('compilePattern', () => {
   const part = fc.tuple(atom, fc.constantFrom('', '*', '+', '?')).map((two) => two.join(''));
   const text = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join(''));
 
-  it('agrees with JavaScript regular expressions', () => {
+  it('agrees with JavaScript regular expressions', { tags: 'slow' }, () => {
     const names = fc.array(fc.constantFrom('a', 'b', 'c', '1'), { maxLength: 6 });
     fc.assert(
       fc.property(text, names, (pattern, letters) => {

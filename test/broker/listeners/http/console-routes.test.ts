@@ -96,7 +96,7 @@ describe('web console API', () => {
     expect(await Promise.all(statuses)).toEqual([403, 403, 403]);
   });
 
-  it('does not count HEAD /api/live towards the subscriber limit', async () => {
+  it('does not count HEAD /api/live towards the subscriber limit', { tags: 'slow' }, async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-head-'));
     const node = await startSingleNode(data);
     for (let time = 0; time < 40; time++) {
@@ -122,7 +122,9 @@ describe('web console API', () => {
     throw new Error('the stream has ended');
   }
 
-  it('marks the feed of a controller-only node as stale when it loses its quorum', async () => {
+  it('marks the feed of a controller-only node as stale when it loses its quorum', {
+    tags: 'slow',
+  }, async () => {
     const settings = { roles: 'controller', 'election-ms': '200' };
     await using cluster = await startCluster({ nodes: 2, settings });
     const [address = ''] = cluster.httpAddresses;

@@ -35,7 +35,9 @@ describe('Kafka clients on the client port', () => {
   });
   afterAll(() => cluster.close());
 
-  it('lose no acks=0 write when they disconnect right after sending', async () => {
+  it('lose no acks=0 write when they disconnect right after sending', {
+    tags: 'slow',
+  }, async () => {
     using kafka = await KafkaTestClient.connect(address);
     await kafka.send(createTopicsApi, 7, {
       timeoutMs: 10_000,

@@ -45,7 +45,9 @@ describe('ListOffsets', () => {
 });
 
 describe('OffsetForLeaderEpoch', () => {
-  it('returns where old, current and future epochs end, even above the high watermark', async () => {
+  it('returns where old, current and future epochs end, even above the high watermark', {
+    tags: 'slow',
+  }, async () => {
     const { produce, send, cluster, time } = await recordsFixture();
     await produce(timedBatch([1, 2]));
     cluster.node(2)?.pause();

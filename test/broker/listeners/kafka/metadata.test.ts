@@ -73,7 +73,9 @@ describe('Metadata', () => {
     },
   );
 
-  it('lists the groups topic as an empty __consumer_offsets, and reserves only exact names', async () => {
+  it('lists the groups topic as an empty __consumer_offsets, and reserves only exact names', {
+    tags: 'slow',
+  }, async () => {
     const { send, fetch, run, client, time } = await recordsFixture();
     const name = '__consumer_offsets';
     await send(findCoordinatorApi, 0, { key: 'billing' });

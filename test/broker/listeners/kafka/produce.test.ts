@@ -119,7 +119,9 @@ describe('Produce', () => {
     expect(await produce(sequenced(0))).toMatchObject(outOfOrder);
   });
 
-  it('lets an unknown producer resume with a retry, but not past a refused batch', async () => {
+  it('lets an unknown producer resume with a retry, but not past a refused batch', {
+    tags: 'slow',
+  }, async () => {
     const { produce } = await recordsFixture({ 'max.message.bytes': '1024' });
     await produce(timedBatch([1]));
     expect(await produce(sequenced(40))).toMatchObject({

@@ -86,7 +86,7 @@ describe('highwater server --shards', () => {
     await supervisor.ready();
   });
 
-  it('leaves no process behind when the supervisor is killed', async () => {
+  it('leaves no process behind when the supervisor is killed', { tags: 'slow' }, async () => {
     const supervisor = cluster.supervisor(1);
     await supervisor.kill('SIGKILL');
     for (const shard of ['.', 'shards/1'])

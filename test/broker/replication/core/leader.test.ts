@@ -156,7 +156,7 @@ describe('leader acknowledgements', () => {
     expect(state.log.end).toBe(2);
   });
 
-  it('times out one request among 200,000 without overflowing the stack', () => {
+  it('times out one request among 200,000 without overflowing the stack', { tags: 'slow' }, () => {
     const state = leader();
     produce(state, { token: 1, deadlineMs: 1_000 });
     // Ten requests: each may hold 20,000 writes to one partition.

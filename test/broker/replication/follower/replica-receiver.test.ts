@@ -24,7 +24,9 @@ describe('follower progress reports and flow control', () => {
     expect(reports).toEqual([{ logEnd: 1, storedEnd: 0 }]);
   });
 
-  it("lets the leader send more unless the follower's disk is far behind", async () => {
+  it("lets the leader send more unless the follower's disk is far behind", {
+    tags: 'slow',
+  }, async () => {
     const { world, leader, sendBatch } = await startFollower();
     const first = sendBatch(0);
     expect(leader.seen.creditBytes).toBe(first);

@@ -22,7 +22,7 @@ function randomAcl(random: SeededRandom): Acl {
 }
 
 describe('AclIndex', () => {
-  it('agrees with the reference implementation on random ACLs', () => {
+  it('agrees with the reference implementation on random ACLs', { tags: 'slow' }, () => {
     for (let seed = 1; seed <= 200; seed++) {
       const random = new SeededRandom(seed);
       const acls = Array.from({ length: random.below(60) }, () => randomAcl(random));

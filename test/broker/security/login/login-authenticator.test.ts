@@ -101,7 +101,7 @@ describe('passwords', () => {
     },
   );
 
-  it('stop working in the live feed of a controller-only node', async () => {
+  it('stop working in the live feed of a controller-only node', { tags: 'slow' }, async () => {
     const folder = mkdtempSync(join(tmpdir(), 'highwater-controller-'));
     const [port] = await freePorts(1);
     const quorum = `1@127.0.0.1:${port}`;

@@ -125,7 +125,9 @@ describe('write-ahead journal with many busy logs', () => {
     expect(bytes.journal).toBeLessThan(1.15 * accepted);
   });
 
-  it('does not retain whole request buffers for small batches that await their segment write', async () => {
+  it('does not retain whole request buffers for small batches that await their segment write', {
+    tags: 'slow',
+  }, async () => {
     const world = new LogWorld();
     const maxUnstoredBytes = 1024 * 1024;
     world.limits = { maxUnstoredBytes };

@@ -305,7 +305,9 @@ describe('loading a log after a crash', () => {
     expect(lookups).toEqual(['stat', 'list', 'stat']);
   });
 
-  it('does not scan flushed data in order to recover, append or read at the end', async () => {
+  it('does not scan flushed data in order to recover, append or read at the end', {
+    tags: 'slow',
+  }, async () => {
     const world = await unloadedLogs();
     await append(world, [100, 100]);
     const reads = countReads(world);
@@ -316,7 +318,9 @@ describe('loading a log after a crash', () => {
     expect(reads.hitCount).toBeLessThan(2 * fewReads);
   });
 
-  it('rebuilds the index once, when older records are first looked up', async () => {
+  it('rebuilds the index once, when older records are first looked up', {
+    tags: 'slow',
+  }, async () => {
     const world = await unloadedLogs();
     await world.crash();
     await append(world, [100]);

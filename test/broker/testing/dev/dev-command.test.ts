@@ -83,7 +83,9 @@ const built = new URL('../../../../dist/broker/testing/dev/layout.js', import.me
 const firstStart = `import { devLayout } from '${built}'; await devLayout(process.cwd(), { count: 1 });`;
 
 describe('highwater dev data directory', () => {
-  it('starts afresh if the previous start failed to write cluster.json', async (context) => {
+  it('starts afresh if the previous start failed to write cluster.json', {
+    tags: 'slow',
+  }, async (context) => {
     const { root: cwd, dispose } = await scratch();
     context.onTestFinished(dispose);
     const withNoFileSpace = ['-c', 'ulimit -f 0 && exec "$@"', 'sh', process.execPath];
@@ -140,7 +142,7 @@ describe('highwater dev data directory', () => {
     await lock?.release();
   });
 
-  it('stops on Ctrl-C when the cluster cannot become ready', async () => {
+  it('stops on Ctrl-C when the cluster cannot become ready', { tags: 'slow' }, async () => {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     await (await startCluster({ data: root })).close();

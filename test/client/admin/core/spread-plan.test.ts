@@ -119,7 +119,7 @@ describe('replica balancing plan', () => {
     );
   });
 
-  it('balances replica counts to within one, per topic and cluster-wide', () => {
+  it('balances replica counts to within one, per topic and cluster-wide', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(layouts(oneRack), (spec) => {
         const cluster = buildCluster({ ...spec, inactive: [], pinned: [] });
@@ -198,7 +198,7 @@ describe('replica balancing plan', () => {
     }
   });
 
-  it('puts each partition on as many machines as possible, in one pass', () => {
+  it('puts each partition on as many machines as possible, in one pass', { tags: 'slow' }, () => {
     const machineLists = fc.array(fc.constantFrom('w', 'x', 'y', 'z'), {
       minLength: 8,
       maxLength: 8,

@@ -189,7 +189,9 @@ describe('cluster diagnose', () => {
 });
 
 describe('cluster log-level', () => {
-  it('changes some nodes or all, even without a quorum, and names those that it missed', async () => {
+  it('changes some nodes or all, even without a quorum, and names those that it missed', {
+    tags: 'slow',
+  }, async () => {
     const { cluster, logLevel } = await simulatedCluster();
     const levelsAfter = async (line: string) =>
       (await logLevel(line)).out.match(/debug|info|warn/g);

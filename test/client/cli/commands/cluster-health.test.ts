@@ -7,7 +7,9 @@ import { runJson, runSimulated, runText } from '../../support/run-command.ts';
 import { simulatedNodes } from '../../support/simulated-nodes.ts';
 
 describe('highwater cluster health', () => {
-  it('follows a cluster through a lost node, a lost quorum and recovery', async () => {
+  it('follows a cluster through a lost node, a lost quorum and recovery', {
+    tags: 'slow',
+  }, async () => {
     const nodes = await simulatedNodes([
       'broker,controller',
       'broker,controller',

@@ -11,7 +11,9 @@ import { FakeCluster } from '../../support/fake-cluster.ts';
 import { runJson, runSimulated, runText } from '../../support/run-command.ts';
 
 describe('highwater cluster', () => {
-  test('remove succeeds once the broker is unregistered, and rejects an unknown broker', async () => {
+  test('remove succeeds once the broker is unregistered, and rejects an unknown broker', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
     const config = { 'min.insync.replicas': '1' } as const;
@@ -25,7 +27,9 @@ describe('highwater cluster', () => {
     expect(unknown.err).toContain('UNKNOWN_BROKER');
   });
 
-  test('describe suggests cluster spread when a broker has no replicas', async () => {
+  test('describe suggests cluster spread when a broker has no replicas', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using client = await connect({ brokers: cluster.brokers });
     const runDescribe = async () => (await runText(cluster.brokers, clusterDescribeCommand)).out;
@@ -36,7 +40,7 @@ describe('highwater cluster', () => {
     );
   });
 
-  test('voters transfer prints the new active controller', async () => {
+  test('voters transfer prints the new active controller', { tags: 'slow' }, async () => {
     await using cluster = await startCluster({ nodes: 3 });
     const active = async (...words: readonly string[]) => {
       const { out } = await runJson(cluster.brokers, clusterVotersCommand, ...words);

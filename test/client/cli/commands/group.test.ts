@@ -49,7 +49,9 @@ describe('highwater group reset', () => {
 });
 
 describe('highwater group list and describe', () => {
-  test('show the total lag, and the client ID and host of each member', async () => {
+  test('show the total lag, and the client ID and host of each member', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: cluster.brokers, clientId: 'invoicer' });
     await client.admin.createTopic({ name: 'orders', partitions: 2 });

@@ -72,7 +72,9 @@ describe('highwater topic', () => {
     );
   });
 
-  it('alter raises and lowers the replication factor, up to the number of brokers', async () => {
+  it('alter raises and lowers the replication factor, up to the number of brokers', {
+    tags: 'slow',
+  }, async () => {
     const nodes = await simulatedNodes();
     await runSimulated(nodes, topicCreateCommand, 'orders -p 3 -r 1');
     for (const factor of [3, 2]) {

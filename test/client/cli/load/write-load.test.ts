@@ -69,7 +69,7 @@ describe.each([
     expect(tallyMismatch(claimed, (await read(502, 100)).tally)).toContain('502 records were');
   });
 
-  it('stops at the first failed send, and reports why', async () => {
+  it('stops at the first failed send, and reports why', { tags: 'slow' }, async () => {
     const { writer } = await open({ records: { ...records, content: 'random', bytes: 2_000_000 } });
     const { tally, error } = await writer.write({ ...fullSpeed, recordsPerSend: 1 });
     expect([tally.records, error]).toEqual([0, expect.stringMatching(/TOO_LARGE/)]);

@@ -20,7 +20,9 @@ describe('gRPC health service', () => {
     expect(await failure(fixture, unknown)).toMatchObject({ code: 'UNKNOWN_SERVICE' });
   });
 
-  it('reports NOT_SERVING while the node is not ready, and notifies watchers of changes', async () => {
+  it('reports NOT_SERVING while the node is not ready, and notifies watchers of changes', {
+    tags: 'slow',
+  }, async () => {
     let isReady = false;
     fixture = new GrpcFixture({ isReady: () => isReady });
     fixture.server.unary(echo, async (request) => request);

@@ -17,7 +17,9 @@ async function runChild(file: string, ...args: readonly string[]): Promise<strin
 }
 
 describe('HTTP/2 stream teardown during frame parsing', () => {
-  it("the client survives cancelling a call in reaction to another call's reset", async () => {
+  it("the client survives cancelling a call in reaction to another call's reset", {
+    tags: 'slow',
+  }, async () => {
     expect(await runChild('crossing-reset-process.ts')).toBe('CONNECTION_LOST CANCELLED\n');
   });
 

@@ -58,7 +58,7 @@ describe('gRPC reflection service', () => {
     }
   });
 
-  it('stops reading from a client that does not read its responses', async () => {
+  it('stops reading from a client that does not read its responses', { tags: 'slow' }, async () => {
     fixture = new GrpcFixture({ schema });
     fixture.server.unary(echo, async (request) => request);
     const channel = await fixture.start();

@@ -140,7 +140,9 @@ describe('GrpcServer with malformed calls', () => {
     expect([unary.grpcStatus, stream.grpcStatus]).toEqual(['3', '3']);
   });
 
-  it('survives random bytes sent to the health service and to streams', async () => {
+  it('survives random bytes sent to the health service and to streams', {
+    tags: 'slow',
+  }, async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.constantFrom('/grpc.health.v1.Health/Check', '/grpc.health.v1.Health/Watch', chat.path),

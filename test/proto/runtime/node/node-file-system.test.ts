@@ -33,7 +33,9 @@ describe('nodeFileSystem', () => {
 });
 
 describe('directory lock', () => {
-  test('excludes other processes and is released when its holder is killed', async () => {
+  test('excludes other processes and is released when its holder is killed', {
+    tags: 'slow',
+  }, async () => {
     const { root, dispose } = await scratch();
     const path = `${root}/lock`;
     const module = new URL('../../../../proto/runtime/node/directory-lock.ts', import.meta.url)
