@@ -2,9 +2,18 @@
  * The `npm run sim` command. Runs seeds in parallel, shrinks the first failure and prints the
  * command that replays it.
  */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { evidenceDirectory } from '../support/evidence.ts';
 import { parseToolOptions } from '../support/tool-options.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
-import { type Variant, variantGoals, variantNames, variants } from './cluster/variants/variants.ts';
+import {
+  everyFeature,
+  type Variant,
+  variantGoals,
+  variantNames,
+  variants,
+} from './cluster/variants/variants.ts';
 import { backupGoals, clusterGoals, quorumGoals } from './goals.ts';
 import { runInThisProcess, runRange, workersFor } from './runner/seed-pool.ts';
 import { replayCommand, type SeedRun } from './runner/seed-run.ts';
@@ -17,6 +26,10 @@ const usage = `Simulates clusters on virtual time. The same seed always produces
   npm run sim -- --seeds 1..2000             run a range and print its coverage
   npm run sim -- --minutes 10 --seed 5000    run for 10 minutes, starting at seed 5000
 
+A cluster has every feature at once: ${everyFeature.join(', ')}.
+Name variants to run only those. Compaction and automatic repair need no variant.
+
+  --plain                 no variant: only topics and groups, over gRPC
   --of cluster|quorum     simulate a whole cluster (default) or only the controller quorum
   --of backup             destroy a cluster at a random moment, restore it and resume its applications
 ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description}`).join('\n')}
@@ -26,7 +39,8 @@ ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description
   --workers N             number of processes (default: one per CPU)
   --lines N               number of trace lines to print (default: 400)
 
-Exits with 1 if an invariant is violated, or if 300 or more seeds miss a coverage goal.`;
+Exits with 1 if an invariant is violated, or if 300 or more seeds miss a coverage goal.
+The trace of each failed seed is saved in test-results.`;
 
 const { values } = parseToolOptions(usage, {
   options: {
@@ -35,6 +49,7 @@ const { values } = parseToolOptions(usage, {
     minutes: { type: 'string' },
     of: { type: 'string', default: 'cluster' },
     mutant: { type: 'string' },
+    plain: { type: 'boolean', default: false },
     kafka: { type: 'boolean', default: false },
     'over-budget': { type: 'boolean', default: false },
     deleting: { type: 'boolean', default: false },
@@ -60,7 +75,8 @@ const { values } = parseToolOptions(usage, {
 
 /** Coverage goals are enforced only for ranges of at least this size. */
 const seedsForGoals = 300;
-const maxFailures = 10;
+/** A run that fails this often has a defect that hides the others. */
+const maxFailures = 100;
 
 await main();
 
@@ -85,7 +101,9 @@ async function main(): Promise<void> {
       reached.set(situation, (reached.get(situation) ?? 0) + count);
     if (from === to) printRun(run, result);
     else if (result.violation !== undefined) printFailure(run, result);
-    if (result.violation !== undefined && failed.push(result) === maxFailures) break;
+    if (result.violation === undefined) continue;
+    console.log(`trace: ${saveTrace(run, result)}`);
+    if (failed.push({ ...result, tail: [] }) === maxFailures) break;
   }
   const speedup = (sum.virtualMs / sum.cpuMs).toFixed(1);
   const outcome = failed.length === 0 ? 'all hold' : `${failed.length} FAILED`;
@@ -96,6 +114,7 @@ async function main(): Promise<void> {
   console.log(`${speedup} simulated seconds in each second of processor time`);
   for (const [situation, count] of [...reached].sort(([a], [b]) => (a < b ? -1 : 1)))
     console.log(`  ${count}\t${situation}`);
+  printKinds(failed);
   if (failed.length > 0) process.exitCode = 1;
   if (sum.seeds >= seedsForGoals) checkGoals(reached, run.variants);
   if (failed[0] !== undefined) await printShrunk(run, failed[0]);
@@ -114,11 +133,29 @@ function printFailure(run: SeedRun, result: RunResult): void {
   console.log(`replay with: ${replayCommand(run, result.seed)}`);
 }
 
+function saveTrace(run: SeedRun, { seed, swarm, violation, tail }: RunResult): string {
+  const path = join(evidenceDirectory(`sim-${run.of}-${seed}`), 'trace.txt');
+  const lines = [replayCommand(run, seed), violation, JSON.stringify(swarm), ...tail];
+  writeFileSync(path, `${lines.join('\n')}\n`);
+  return path;
+}
+
+/** Prints the failed seeds by the invariant that they broke. */
+function printKinds(failed: readonly RunResult[]): void {
+  for (const kind of new Set(failed.map(({ violation }) => invariantOf(violation)))) {
+    const seeds = failed.filter(({ violation }) => invariantOf(violation) === kind);
+    console.log(`${kind}: seeds ${seeds.map(({ seed }) => seed).join(', ')}`);
+  }
+}
+
+function invariantOf(violation: string | undefined): string | undefined {
+  return violation?.split(':', 1)[0];
+}
+
 /** Shrinks a failing run and prints the command that replays the result. */
 async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
   const isUnreduced = run.reduction.faults === undefined && run.reduction.leftOut.length === 0;
   if (run.of !== 'cluster' || !isUnreduced) return;
-  const invariantOf = (violation: string | undefined) => violation?.split(':', 1)[0];
   const smaller = await shrink(failed.reached.get('fault') ?? 0, async (reduction) => {
     const { violation } = await runInThisProcess({ ...run, reduction }, failed.seed);
     return violation !== undefined && invariantOf(violation) === invariantOf(failed.violation);
@@ -141,10 +178,14 @@ function parseRun(): SeedRun {
   if (of !== 'cluster' && of !== 'quorum' && of !== 'backup')
     throw new Error(`unknown simulator "${of}"; expected cluster, quorum or backup`);
   const numbers = faults === 'none' ? [] : faults?.split(',').map(Number);
+  const named = variantNames.filter((name) => values[name]);
+  if (values.plain && named.length > 0)
+    throw new Error(`--plain cannot be combined with --${named[0]}; leave it out`);
+  const isDefault = of === 'cluster' && !values.plain && named.length === 0;
   return {
     of,
     mutant,
-    variants: variantNames.filter((name) => values[name]),
+    variants: isDefault ? everyFeature : named,
     reduction: { ...nothingLeftOut, faults: numbers, leftOut: parseLeftOut() },
   };
 }

@@ -45,6 +45,7 @@ export function replayCommand({ of, mutant, variants, reduction }: SeedRun, seed
   const words = ['npm run sim --', `--of ${of}`, `--seed ${seed}`];
   if (mutant !== undefined) words.push(`--mutant ${mutant}`);
   words.push(...variants.map((name) => `--${name}`));
+  if (of === 'cluster' && variants.length === 0) words.push('--plain');
   if (reduction.faults !== undefined)
     words.push(`--faults ${reduction.faults.join(',') || 'none'}`);
   if (reduction.leftOut.length > 0) words.push(`--leave-out ${reduction.leftOut.join(',')}`);

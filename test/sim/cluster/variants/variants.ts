@@ -110,6 +110,17 @@ export type Variant = keyof typeof variants;
 /** Combined variants are applied in this order. */
 export const variantNames = Object.keys(variants) as readonly Variant[];
 
+/** The variants that add a feature and not a fault model. By default, `npm run sim` combines them. */
+export const everyFeature: readonly Variant[] = [
+  'kafka',
+  'transactions',
+  'kafka-groups',
+  'queues',
+  'locks',
+  'acls',
+  'tiered',
+];
+
 export function variantGoals(names: readonly Variant[]): readonly string[] {
   const selected = names.map((name): VariantDefinition => variants[name]);
   const precluded = selected.flatMap(({ precludes = [] }) => precludes);
