@@ -3,12 +3,14 @@
  * and the segment files.
  */
 
-import { cpSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Acks, type Client, connect } from '../../client/index.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
+import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { replicationFactor, waitUntilHealthy } from './faults/fault.ts';
 import { auditFiles, listAssignments, readAllReplicas } from './final-checks.ts';
@@ -16,11 +18,13 @@ import {
   type Anomaly,
   type AnomalyName,
   checkHistory,
+  formatAnomaly,
   type HistoryReport,
   inconclusiveReason,
 } from './history/checker.ts';
 import type { Operation } from './history/operation.ts';
 import { heal, type InjectionReport, injectFaults } from './injector.ts';
+import { createApplicationUser, operator } from './logins.ts';
 import { ChaosProducer, ChaosReader } from './workload.ts';
 import { startWorkloads } from './workloads/catalog.ts';
 
@@ -32,8 +36,6 @@ export interface ChaosOptions {
   readonly workloads: readonly string[];
   /** Restricts the run to these faults. */
   readonly only?: readonly string[];
-  /** If the run fails, the nodes' files and the history are copied to this directory. */
-  readonly keep?: string;
 }
 
 export interface ChaosResult extends InjectionReport {
@@ -65,8 +67,10 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const { minutes, log } = options;
   const cluster = await startNodes();
   const history: Operation[] = [];
+  const violations: string[] = [];
   try {
-    const client = await connect({ brokers: cluster.brokers });
+    const client = await connect({ brokers: cluster.brokers, ...operator });
+    await createApplicationUser(client);
     await createTopics(client);
     await waitUntilHealthy(client);
     const clients = await startClients(cluster, (operation) => history.push(operation));
@@ -87,7 +91,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     });
     log('healing');
     heal(cluster);
-    const violations = injected.failure === undefined ? [] : [injected.failure];
+    if (injected.failure !== undefined) violations.push(injected.failure);
     await waitUntilHealthy(client).catch((caught: unknown) =>
       violations.push(`after healing: ${String(caught)}`),
     );
@@ -105,43 +109,56 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     violations.push(...report.anomalies.filter(isForbidden).map(formatAnomaly));
     const inconclusive = inconclusiveReason(report);
     if (inconclusive !== undefined) violations.push(`inconclusive run: ${inconclusive}`);
-    if (violations.length > 0 && options.keep !== undefined)
-      saveArtifacts(cluster, history, options.keep);
     return { ...injected, report, violations, summaries: workloads.map(({ summary }) => summary) };
   } catch (caught) {
-    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
-    if (options.keep !== undefined) saveArtifacts(cluster, history, options.keep);
+    for (const line of summarizeViolations(violations)) log(line);
+    violations.push(`the run could not finish: ${String(caught)}`);
     throw caught;
   } finally {
+    await Promise.all(cluster.nodes.map((node) => node.kill('SIGKILL')));
+    if (violations.length > 0)
+      log(`saved ${saveEvidence(options.seed, cluster, history, violations)}`);
     await cluster.stop();
   }
 }
 
-/** Saves the nodes' data and logs and the client history for debugging. */
-function saveArtifacts(
+/** Saves the nodes' data and logs, the bucket, the client history and every violation. */
+function saveEvidence(
+  seed: string,
   cluster: ProcessCluster,
   history: readonly Operation[],
-  directory: string,
-): void {
+  violations: readonly string[],
+): string {
+  const directory = evidenceDirectory(`chaos-${seed}`);
   cpSync(cluster.directory, directory, { recursive: true });
   const lines = history.map((operation) => `${JSON.stringify(operation)}\n`);
   writeFileSync(join(directory, 'history.jsonl'), lines.join(''));
+  writeFileSync(join(directory, 'violations.txt'), `${violations.join('\n')}\n`);
+  return directory;
 }
 
 /** Starts nodes that scrub quickly, so that corruption is detected within the run. */
 async function startNodes(): Promise<ProcessCluster> {
+  const directory = mkdtempSync(join(tmpdir(), 'highwater-chaos-'));
   return ProcessCluster.start({
     nodes,
+    directory,
     hasProxies: true,
     readyMs: 180_000,
     program: await bundleProgram(fileURLToPath(new URL('./disk/node.ts', import.meta.url))),
     environment: {
       ...process.env,
       UV_THREADPOOL_SIZE: '16',
+      HIGHWATER_SUPER_USER_PASSWORD: operator.password,
     },
     settings: {
       'scrub-bytes-per-second': String(8 * 1024 * 1024),
       'cleaner-check-ms': '1000',
+      'retention-check-ms': '2000',
+      'super-user': operator.user,
+      'remote-storage': pathToFileURL(join(directory, 'bucket')).href,
+      'backup-interval-ms': '10000',
+      'auto-repair-after-ms': '20000',
       // Faults are brief and keep recurring, so a default probation would outgrow the run.
       'degrade-after-ms': '2000',
       'probation-ms': '500',
@@ -181,8 +198,4 @@ async function startClients(
 
 function isForbidden({ partition, name }: Anomaly): boolean {
   return !(partition.startsWith('leader/') && allowedAtLeader.includes(name));
-}
-
-function formatAnomaly({ name, partition, evidence }: Anomaly): string {
-  return `${name} in ${partition}: ${evidence}`;
 }

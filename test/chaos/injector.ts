@@ -28,6 +28,7 @@ import {
   hang,
   kill,
   killAll,
+  outage,
   restart,
   restartLoop,
   rollingRestart,
@@ -40,6 +41,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   'restart-loop': { weight: 2, run: restartLoop },
   hang: { weight: 3, run: hang },
   'kill-all': { weight: 2, run: killAll },
+  outage: { weight: 1, needsHealthyCluster: true, run: outage },
   'rolling-restart': { weight: 1, needsHealthyCluster: true, run: rollingRestart },
   cut: { weight: 3, run: isolate },
   mute: { weight: 2, run: mute },
@@ -102,8 +104,12 @@ export async function injectFaults(options: InjectionOptions): Promise<Injection
   const bag = options.only ?? chooseFaultMix(random.fork('swarm'));
   log(`fault mix: ${[...new Set(bag)].join(', ')}`);
   const end = performance.now() + options.minutes * 60_000;
+  // Automatic repair is a feature under test, so no seed's mix may leave it out of a long run.
+  const repairDueMs = performance.now() + 120_000;
   while (performance.now() < end) {
-    const name = oneOf(random, bag);
+    const isRepairDue =
+      options.only === undefined && !counts.has('outage') && performance.now() > repairDueMs;
+    const name = isRepairDue ? 'outage' : oneOf(random, bag);
     const fault = faults[name];
     if (fault === undefined) throw new Error(`unknown fault "${name}"`);
     const context = {

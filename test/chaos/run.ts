@@ -1,4 +1,5 @@
 /** Entry point of `npm run chaos`. */
+import { summarizeViolations } from '../support/evidence.ts';
 import { parseToolOptions } from '../support/tool-options.ts';
 import { type ChaosResult, runChaos } from './chaos-run.ts';
 import { faults as faultsByName } from './injector.ts';
@@ -6,23 +7,24 @@ import { optionalWorkloads } from './workloads/catalog.ts';
 
 const usage = `Injects random faults into a four-node cluster under load, then checks the client history.
 
-  npm run chaos                              one minute of seed 1
+  npm run chaos                              ten minutes of seed 1, with every workload
   npm run chaos -- --minutes 10 --seed 1..3  one run per seed; stops at the first failure
 
   --only FAULT,...   ${Object.keys(faultsByName).join(', ')}
-  --workloads A,...  also run these workloads: ${Object.keys(optionalWorkloads).join(', ')}
-  --keep DIR         on failure, save the nodes' data and logs and the client history
+  --workloads A,...  run only these beside the plain producers and readers, or none:
+                     ${Object.keys(optionalWorkloads).join(', ')}
 
-Exits with 1 if a record was lost, duplicated, reordered or read without being sent, if corruption
-went undetected, or if a fault could not be completed.`;
+The kafka workload needs Python 3. Some workloads need a few minutes to be conclusive.
+
+Exits with 1 if a guarantee was broken, if corruption went undetected, or if a fault could not be
+completed. The nodes' data and logs, the client history and all violations are then in test-results.`;
 
 const { values } = parseToolOptions(usage, {
   options: {
-    minutes: { type: 'string', default: '1' },
+    minutes: { type: 'string', default: '10' },
     seed: { type: 'string', default: '1' },
     only: { type: 'string' },
     workloads: { type: 'string' },
-    keep: { type: 'string' },
   },
 });
 
@@ -47,19 +49,18 @@ function formatReport(
     `  ${stats.kills} kills, ${stats.diskExits} exits on disk errors, ${stats.diskOperationsHit} disk operations delayed or failed, ${stats.filesCorrupted} files corrupted`,
     ...summaries.map((summary) => `  ${summary}`),
     ...(violations.length === 0 ? ['  no lost, duplicated, reordered or phantom records'] : []),
-    ...violations.slice(0, 20).map((violation) => `  ${violation}`),
-    ...(violations.length > 20 ? [`  and ${violations.length - 20} more`] : []),
+    ...summarizeViolations(violations).map((line) => `  ${line}`),
   ];
 }
 
 const minutes = Number(values.minutes);
 if (!(minutes > 0)) throw new Error(`--minutes ${values.minutes}: expected a number above 0`);
-const { keep } = values;
 const only = values.only?.split(',');
 const unknownFault = only?.find((name) => !(name in faultsByName));
 if (unknownFault !== undefined)
   throw new Error(`--only: unknown fault "${unknownFault}"; see --help`);
-const workloads = values.workloads?.split(',') ?? [];
+const named = values.workloads === 'none' ? [] : values.workloads?.split(',');
+const workloads = named ?? Object.keys(optionalWorkloads);
 const unknownWorkload = workloads.find((name) => !(name in optionalWorkloads));
 if (unknownWorkload !== undefined)
   throw new Error(`--workloads: unknown workload "${unknownWorkload}"; see --help`);
@@ -75,12 +76,11 @@ for (const seed of parseSeeds(values.seed)) {
     log,
     workloads,
     ...(only === undefined ? {} : { only }),
-    ...(keep === undefined ? {} : { keep }),
   });
   process.stdout.write(`${formatReport(seed, result).join('\n')}\n`);
   if (result.violations.length === 0) continue;
   process.exitCode = 1;
-  const added = workloads.length > 0 ? ` --workloads ${values.workloads}` : '';
+  const added = named === undefined ? '' : ` --workloads ${values.workloads}`;
   process.stdout.write(`rerun: npm run chaos -- --minutes ${minutes} --seed ${seed}${added}\n`);
   break;
 }

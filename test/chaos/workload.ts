@@ -5,6 +5,7 @@
 import { type Acks, type Client, connect, type Producer } from '../../client/index.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Operation, Outcome } from './history/operation.ts';
+import { application } from './logins.ts';
 
 export interface WorkloadOptions {
   readonly brokers: readonly string[];
@@ -38,7 +39,7 @@ export class ChaosProducer {
   }
 
   static async start(options: WorkloadOptions): Promise<ChaosProducer> {
-    return new ChaosProducer(options, await connect({ brokers: options.brokers }));
+    return new ChaosProducer(options, await connect({ brokers: options.brokers, ...application }));
   }
 
   /** Stops sending and waits for in-flight sends to settle. */
@@ -86,7 +87,7 @@ export class ChaosReader {
   }
 
   static async start(options: WorkloadOptions): Promise<ChaosReader> {
-    return new ChaosReader(options, await connect({ brokers: options.brokers }));
+    return new ChaosReader(options, await connect({ brokers: options.brokers, ...application }));
   }
 
   async stop(): Promise<void> {

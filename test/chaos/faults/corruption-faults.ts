@@ -73,9 +73,15 @@ export async function corruptLiveSegment(context: FaultContext): Promise<void> {
   const path = pickSealedSegment(node.data, context.random);
   if (path === undefined) return;
   const newLines = tailLog(node.logPath);
-  flipRandomBit(path, context.random);
+  const isDiscarded = watchDiscard(path);
+  try {
+    flipRandomBit(path, context.random);
+  } catch (caught) {
+    if (isDiscarded()) return;
+    throw caught;
+  }
   context.stats.filesCorrupted++;
-  await waitForRepair(path, () => showsRepair(newLines(), path));
+  await waitForRepair(path, () => showsRepair(newLines(), path, isDiscarded));
 }
 
 /** Corrupts, truncates or deletes a sealed segment while the node is down. */
@@ -94,11 +100,13 @@ export async function corruptOfflineSegment(context: FaultContext): Promise<void
     context.stats.filesCorrupted++;
   }
   await sleep(context.durationMs);
+  if (path === undefined) return node.start();
+  const isDiscarded = watchDiscard(path);
   node.start();
-  if (path === undefined) return;
+  await node.ready(detectionTimeoutMs);
   // Recovery may restore the segment from the flush journal without noticing the damage.
   const isRestored = (): boolean => original !== undefined && beginsWith(path, original);
-  await waitForRepair(path, () => isRestored() || showsRepair(newLines(), path));
+  await waitForRepair(path, () => isRestored() || showsRepair(newLines(), path, isDiscarded));
 }
 
 /** Corrupts the flush journal while the node is down, losing data that was durable only there. */
@@ -145,17 +153,31 @@ async function waitForRepair(path: string, isRepaired: () => boolean): Promise<v
 /**
  * Whether the scrubber or recovery reported the damage and the replica has resumed following.
  * Between the two events the cluster can look healthy for seconds, and corruption injected then
- * could be truncated away without ever being reported.
+ * could be truncated away without ever being reported. Damage that was discarded needs no report.
  */
-function showsRepair(lines: readonly string[], path: string): boolean {
+function showsRepair(lines: readonly string[], path: string, isDiscarded: () => boolean): boolean {
   const folder = path.split('/').at(-2) ?? '';
   const dash = folder.lastIndexOf('-');
   const log = new RegExp(`"${folder.slice(0, dash)}","partition":${folder.slice(dash + 1)}\\b`);
   const partitionLines = lines.filter((line) => log.test(line));
   const found = partitionLines.findIndex(reportsDamage);
-  return (
-    found >= 0 && partitionLines.slice(found).some((line) => line.includes('"event":"following"'))
-  );
+  if (found < 0) return isDiscarded();
+  return partitionLines.slice(found).some((line) => line.includes('"event":"following"'));
+}
+
+/**
+ * Returns a test of whether the node has let go of a segment in the ordinary way: compaction has
+ * replaced the file, or the log now starts after it, or the replica has moved.
+ */
+function watchDiscard(path: string): () => boolean {
+  const inode = () => statSync(path, { throwIfNoEntry: false })?.ino;
+  const firstSegment = () => segmentsIn(dirname(path))[0];
+  const [inodeBefore, firstBefore] = [inode(), firstSegment()];
+  return () => {
+    const first = firstSegment();
+    const hasStartMoved = first !== firstBefore && (first === undefined || first > path);
+    return hasStartMoved || (inodeBefore !== undefined && inode() !== inodeBefore);
+  };
 }
 
 function reportsDamage(line: string): boolean {
@@ -195,7 +217,7 @@ function beginsWith(path: string, original: Buffer): boolean {
 function pickSealedSegment(data: string, random: SeededRandom): string | undefined {
   const sealed = listSegments(data)
     .flatMap((segments) => segments.slice(0, -sparedSegments))
-    .filter((path) => statSync(path).size > 0);
+    .filter((path) => (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0);
   return sealed.length === 0 ? undefined : oneOf(random, sealed);
 }
 

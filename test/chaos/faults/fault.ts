@@ -42,10 +42,10 @@ export function othersThan(cluster: ProcessCluster, id: number): number[] {
 
 export const replicationFactor = 3;
 /** Generous, so that a busy machine does not fail the run. */
-const recoveryTimeoutMs = 180_000;
+export const recoveryTimeoutMs = 180_000;
 
-/** Waits until every partition has a leader, a full ISR and no reassignment in progress. */
-export async function waitUntilHealthy(client: Client): Promise<void> {
+/** Waits until every partition has a leader, a full ISR and no reassignment in progress, and none is on `withoutNode`. */
+export async function waitUntilHealthy(client: Client, withoutNode = 0): Promise<void> {
   await until(
     async () => {
       const topics = await client.admin.listTopics({ timeoutMs: 2_000 });
@@ -54,7 +54,8 @@ export async function waitUntilHealthy(client: Client): Promise<void> {
       );
       return infos.flatMap(({ partitions }) => partitions);
     },
-    (partitions) => partitions.every(isHealthy),
+    (partitions) =>
+      partitions.every((info) => isHealthy(info) && !info.replicas.includes(withoutNode)),
     'every partition to have a leader and a full ISR',
     recoveryTimeoutMs,
   );

@@ -1,6 +1,7 @@
 /** Faults that kill, pause and restart processes. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type FaultContext, waitUntilHealthy } from './fault.ts';
+import { spread } from './admin-faults.ts';
+import { type FaultContext, recoveryTimeoutMs, waitUntilHealthy } from './fault.ts';
 
 /** Sends SIGKILL. On the lossy disk this also discards unflushed data. */
 export async function killHard({ cluster, stats }: FaultContext, node: number): Promise<void> {
@@ -13,6 +14,17 @@ export async function kill(context: FaultContext): Promise<void> {
   await killHard(context, context.node);
   await sleep(context.durationMs);
   context.cluster.node(context.node).start();
+}
+
+/** Keeps a node down until automatic repair has rebuilt all its replicas on the others. */
+export async function outage(context: FaultContext): Promise<void> {
+  const { cluster, client, node } = context;
+  await killHard(context, node);
+  await waitUntilHealthy(client, node);
+  cluster.node(node).start();
+  await cluster.node(node).ready(recoveryTimeoutMs);
+  // Otherwise it would host nothing, and faults on it would test little.
+  await spread(context);
 }
 
 export async function restart({ cluster, node }: FaultContext): Promise<void> {

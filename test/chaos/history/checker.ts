@@ -57,6 +57,10 @@ export interface Anomaly {
   readonly evidence: string;
 }
 
+export function formatAnomaly({ name, partition, evidence }: Anomaly): string {
+  return `${name} in ${partition}: ${evidence}`;
+}
+
 export type AnomalyName =
   | 'inconsistent-offsets'
   | 'duplicate'

@@ -1,15 +1,21 @@
+import { startAclWorkload } from './acls.ts';
+import { startCompactionWorkload } from './compaction.ts';
 import { startKafkaWorkload } from './kafka.ts';
 import { startLockWorkload } from './locks.ts';
 import type { StartWorkload, WorkloadContext, WorkloadReport } from './optional-workload.ts';
 import { startQueueWorkload } from './queues.ts';
+import { startTieringWorkload } from './tiering.ts';
 import { startTransactionWorkload } from './transactions.ts';
 
-/** The optional workloads, keyed by their `--workloads` name. */
+/** Keyed by their `--workloads` name. A run has all of them by default. */
 export const optionalWorkloads: Readonly<Record<string, StartWorkload>> = {
   kafka: startKafkaWorkload,
   transactions: startTransactionWorkload,
   locks: startLockWorkload,
   queues: startQueueWorkload,
+  acls: startAclWorkload,
+  compaction: startCompactionWorkload,
+  tiering: startTieringWorkload,
 };
 
 /** Starts the named workloads, and returns a function that finishes them all. */

@@ -16,6 +16,10 @@ from confluent_kafka import Consumer, KafkaException, Producer
 brokers, topic, partitions, *protocols = sys.argv[1:]
 common = {
     "bootstrap.servers": brokers,
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "SCRAM-SHA-256",
+    "sasl.username": os.environ["KAFKA_USER"],
+    "sasl.password": os.environ["KAFKA_PASSWORD"],
     # Shorter than many faults, so that requests are retried after they took effect.
     "socket.timeout.ms": 2000,
     "socket.connection.setup.timeout.ms": 3000,

@@ -17,6 +17,10 @@ TIMEOUT_S = 20
 RESTART = 75
 common = {
     "bootstrap.servers": brokers,
+    "security.protocol": "SASL_PLAINTEXT",
+    "sasl.mechanism": "SCRAM-SHA-256",
+    "sasl.username": os.environ["KAFKA_USER"],
+    "sasl.password": os.environ["KAFKA_PASSWORD"],
     "socket.connection.setup.timeout.ms": 3000,
     "reconnect.backoff.max.ms": 500,
     "log_level": 0,

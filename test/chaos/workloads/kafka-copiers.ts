@@ -6,6 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
+import { applicationEnvironment } from '../logins.ts';
 
 type CopierEvent =
   | { readonly kind: 'written'; readonly values: readonly number[] }
@@ -93,6 +94,7 @@ export class KafkaCopiers {
       [program, brokers.join(','), source, this.target, protocol, name],
       {
         stdio: ['pipe', 'pipe', 'inherit'],
+        env: applicationEnvironment,
       },
     );
     this.#processes.add(copier);

@@ -9,6 +9,7 @@ import { createInterface } from 'node:readline';
 import type { Client } from '../../../client/index.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { installPython } from '../../compat/toolchains.ts';
+import { applicationEnvironment } from '../logins.ts';
 import { auditCopy, auditKafka, type KafkaEvent, type NumberedRecord } from './kafka-audit.ts';
 import { KafkaCopiers } from './kafka-copiers.ts';
 import {
@@ -34,7 +35,7 @@ export async function startKafkaWorkload({
   const child = spawn(
     python,
     [program, cluster.brokers.join(','), topic, String(partitions), ...groups],
-    { stdio: ['pipe', 'pipe', 'inherit'] },
+    { stdio: ['pipe', 'pipe', 'inherit'], env: applicationEnvironment },
   );
   const events: KafkaEvent[] = [];
   const violations: string[] = [];

@@ -3,6 +3,7 @@ import { connect } from '../../../client/index.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../proto/runtime/node/node-random.ts';
 import { Contender } from '../../support/locks/contender.ts';
+import { application } from '../logins.ts';
 
 process.once('disconnect', () => process.exit());
 await new Contender({
@@ -10,6 +11,7 @@ await new Contender({
     brokers: process.argv.slice(2),
     connectTimeoutMs: 300_000,
     logger: false,
+    ...application,
   }),
   clock: nodeClock,
   random: nodeRandom,

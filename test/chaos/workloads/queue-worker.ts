@@ -11,6 +11,7 @@ import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../proto/runtime/node/node-random.ts';
 import type { RpcChannel } from '../../../proto/runtime/rpc.ts';
+import { application } from '../logins.ts';
 import type { QueueEvent } from './queue-audit.ts';
 
 /** Unlike `performance.now()`, this has the same origin in every process. */
@@ -75,6 +76,6 @@ const client = await openClient(
     random: nodeRandom,
     connector: { connect: (...args) => observe(grpc.connect(...args)) },
   },
-  { brokers, connectTimeoutMs: 300_000, logger: false },
+  { brokers, connectTimeoutMs: 300_000, logger: false, ...application },
 );
 await client.queue(queue).run(handle, { concurrency: 8 });

@@ -1,10 +1,11 @@
 /** Copies one topic to another exactly once, until it is killed. It reports each uncommitted write. */
 import { isInDoubt } from '../../../client/consumer/transform.ts';
 import { connect } from '../../../client/index.ts';
+import { application } from '../logins.ts';
 
 const [transactionalId = '', input = '', output = '', ...brokers] = process.argv.slice(2);
 process.once('disconnect', () => process.exit());
-const client = await connect({ brokers, connectTimeoutMs: 300_000, logger: false });
+const client = await connect({ brokers, connectTimeoutMs: 300_000, logger: false, ...application });
 const producer = client.producer({
   transactionalId,
   transactionTimeoutMs: 5_000,
