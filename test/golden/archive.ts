@@ -1,5 +1,6 @@
 /** Stores each capture as one file of gzipped JSON, in the folder of its feature level. */
-import { mkdir, readFile, writeFile } from 'node:fs/promises';
+import { createHash } from 'node:crypto';
+import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
@@ -17,6 +18,7 @@ interface Captures {
   /** The bytes of each connection, in base64. */
   readonly wire: readonly { readonly there: string; readonly back: string }[];
   readonly grpc: readonly SavedCall[];
+  readonly schema: readonly string[];
 }
 
 const { minFeatureLevel, maxFeatureLevel } = featureLevels;
@@ -24,6 +26,19 @@ export const supportedLevels = Array.from(
   { length: maxFeatureLevel - minFeatureLevel + 1 },
   (_, index) => minFeatureLevel + index,
 );
+
+/** The levels whose formats may no longer change, each with the digest of its files. */
+export const frozenLevels: ReadonlyMap<number, string> = new Map([
+  [1, 'fd730c3e0c8e6e565e8d68b50057150dd8f80df0f807623bf1dd33f8fb2c40c2'],
+]);
+
+export async function digestOfLevel(level: number): Promise<string> {
+  const directory = dirname(capturePath(level, 'node'));
+  const hash = createHash('sha256');
+  for (const name of (await readdir(directory)).toSorted())
+    hash.update(await readFile(join(directory, name)));
+  return hash.digest('hex');
+}
 
 /** Replaces a capture of the newest level. */
 export function saveCapture<Name extends keyof Captures>(

@@ -2,13 +2,21 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { readTree } from '../support/read-tree.ts';
-import { type PackedFiles, packFiles, saveCapture } from './archive.ts';
+import {
+  digestOfLevel,
+  frozenLevels,
+  type PackedFiles,
+  packFiles,
+  saveCapture,
+} from './archive.ts';
 import { captureBucket } from './capture-bucket.ts';
 import { captureGrpc } from './capture-grpc.ts';
 import { writeNode } from './capture-node.ts';
 import { captureWire } from './capture-wire.ts';
 import { writeQueueNode } from './queue-state.ts';
+import { schemaLines } from './schema-lines.ts';
 
 /** Packs the data directory that `write` fills, without its lock files. */
 async function captureDirectory<Expected>(
@@ -26,6 +34,11 @@ async function captureDirectory<Expected>(
 
 const base64 = (chunks: readonly Buffer[]): string => Buffer.concat(chunks).toString('base64');
 
+const level = featureLevels.maxFeatureLevel;
+if (frozenLevels.has(level))
+  throw new Error(`feature level ${level} is frozen; add a level in proto/model/feature-levels.ts`);
+
+await saveCapture('schema', schemaLines());
 await saveCapture('node', await captureDirectory(writeNode));
 await saveCapture('queue-node', await captureDirectory(writeQueueNode));
 await saveCapture('bucket', packFiles(await captureBucket()));
@@ -34,3 +47,4 @@ await saveCapture(
   'wire',
   (await captureWire()).map(({ there, back }) => ({ there: base64(there), back: base64(back) })),
 );
+console.log(`To freeze level ${level}, add it to frozenLevels with ${await digestOfLevel(level)}`);
