@@ -66,6 +66,6 @@ export interface BenchOutcome {
   readonly skipped?: Readonly<Record<string, string>>;
 }
 
-export function isGoalMet(goal: Goal, figure: number): boolean {
+export function isGoalMet(goal: Pick<Goal, 'goal'>, figure: number): boolean {
   return 'atLeast' in goal.goal ? figure >= goal.goal.atLeast : figure <= goal.goal.atMost;
 }

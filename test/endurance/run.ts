@@ -1,0 +1,171 @@
+/** Entry point of `npm run endurance`. */
+import { copyFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../broker/testing/cluster-view.ts';
+import { formatFigure } from '../../client/cli/report/figures.ts';
+import { type Client, connect } from '../../client/index.ts';
+import {
+  groupsTopic,
+  locksTopic,
+  queuesTopic,
+  transactionsTopic,
+} from '../../proto/metadata/topic-name.ts';
+import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';
+import { ProcessCluster, type ProcessNode } from '../support/process-cluster.ts';
+import { parseToolOptions } from '../support/tool-options.ts';
+import { clientTls, tlsSettings } from './tls.ts';
+import { Traffic } from './traffic.ts';
+import { type Gauge, judgeTrend } from './trends.ts';
+
+const usage = `Runs mixed traffic over TLS on three nodes with default settings, while clients, groups, queues
+and topics come and go. Node 3 is restarted twelve times, and the others never. Needs Linux.
+
+  npm run endurance                   one hour
+  npm run endurance -- --minutes 10   a shorter run, in which not everything can level off
+
+Exits with 1 if a client failed, a record was lost or duplicated, or a figure still grew in the last
+third of the run. The samples and the nodes' logs are saved in test-results.`;
+
+const { values } = parseToolOptions(usage, {
+  options: { minutes: { type: 'string', default: '60' } },
+});
+const minutes = Number(values.minutes);
+if (!(minutes > 0)) throw new Error(`--minutes ${values.minutes}: expected a number above 0`);
+
+const restartCount = 12;
+const samplesPerRestart = 20;
+const MB = 1e6;
+
+const gauges = {
+  'resident memory (MB)': { by: 'median', noise: 20 },
+  'heap (MB)': { by: 'lowest', noise: 3 },
+  'file descriptors': { by: 'median', noise: 20 },
+  'closed segments of internal topics (MB)': { by: 'lowest', noise: 2 },
+  'metadata stores (MB)': { by: 'lowest', noise: 4 },
+  files: { by: 'median', noise: 50 },
+  'CPU time of a restart (s)': { by: 'median', noise: 1 },
+} as const satisfies Record<string, Gauge>;
+
+const series = new Map<string, { readonly gauge: Gauge; readonly samples: number[] }>();
+
+function record(node: ProcessNode, name: keyof typeof gauges, value = Number.NaN): void {
+  const key = `node ${node.id}: ${name}`;
+  const entry = series.get(key) ?? { gauge: gauges[name], samples: [] };
+  series.set(key, entry);
+  entry.samples.push(value);
+}
+
+async function sample(node: ProcessNode, internalIds: readonly string[]): Promise<void> {
+  // A scrape can time out on a busy machine.
+  const metric = async (name: string): Promise<number> =>
+    (await until(
+      () => node.metric(name),
+      (value) => value !== undefined,
+      `the metric ${name}`,
+    )) ?? 0;
+  record(node, 'resident memory (MB)', (await metric('process_resident_memory_bytes')) / MB);
+  record(node, 'heap (MB)', (await metric('nodejs_heap_size_used_bytes')) / MB);
+  record(node, 'file descriptors', await metric('process_open_fds'));
+  const logs = join(node.data, 'logs');
+  const folders = list(logs);
+  const internal = folders.filter((folder) => internalIds.some((id) => folder.includes(id)));
+  // An active segment grows until it rolls, and only then can it be compacted.
+  const closed = internal.flatMap((folder) =>
+    list(folder)
+      .filter((path) => path.endsWith('.log'))
+      .slice(0, -1),
+  );
+  record(node, 'closed segments of internal topics (MB)', totalBytes(closed) / MB);
+  record(
+    node,
+    'metadata stores (MB)',
+    totalBytes(['meta', 'index'].flatMap((store) => list(join(node.data, store)))) / MB,
+  );
+  record(node, 'files', folders.flatMap(list).length);
+}
+
+/** Returns the paths in a directory, or none if it has just been deleted. */
+function list(directory: string): string[] {
+  try {
+    return readdirSync(directory)
+      .toSorted()
+      .map((name) => join(directory, name));
+  } catch {
+    return [];
+  }
+}
+
+function totalBytes(paths: readonly string[]): number {
+  return paths.reduce(
+    (sum, path) => sum + (statSync(path, { throwIfNoEntry: false })?.size ?? 0),
+    0,
+  );
+}
+
+async function listInternalIds({ admin }: Client): Promise<string[]> {
+  const names = [groupsTopic, transactionsTopic, locksTopic, queuesTopic];
+  const describe = async (name: string) => (await admin.describeTopic(name)).topicId;
+  return until(
+    () => Promise.all(names.map(describe)),
+    () => true,
+    'the internal topics',
+    60_000,
+  );
+}
+
+/** Measures CPU time, which varies less with the machine's load than the time until the node is ready. */
+async function restart(node: ProcessNode, signal: 'SIGKILL' | 'SIGTERM'): Promise<void> {
+  await node.kill(signal);
+  const startMs = performance.now();
+  node.start();
+  await node.ready(180_000);
+  const seconds = formatFigure((performance.now() - startMs) / 1_000);
+  console.log(`node ${node.id} was ready ${seconds} s after its start that followed ${signal}`);
+  record(node, 'CPU time of a restart (s)', await node.metric('process_cpu_seconds_total'));
+}
+
+async function run(cluster: ProcessCluster, client: Client): Promise<string[]> {
+  const traffic = new Traffic(client, cluster.brokers);
+  await traffic.start();
+  const internalIds = await listInternalIds(client);
+  const intervalMs = (minutes * 60_000) / (restartCount * samplesPerRestart);
+  const startMs = performance.now();
+  try {
+    for (let count = 1; count <= restartCount * samplesPerRestart; count++) {
+      await sleep(Math.max(0, startMs + count * intervalMs - performance.now()));
+      for (const id of [1, 2]) await sample(cluster.node(id), internalIds);
+      const round = count / samplesPerRestart;
+      if (Number.isInteger(round))
+        await restart(cluster.node(3), round % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
+    }
+  } finally {
+    await traffic.finish();
+  }
+  console.log(Array.from(traffic.counts, ([name, count]) => `${count} ${name}`).join(', '));
+  return [...traffic.violations];
+}
+
+function judgeSeries(): string[] {
+  return [...series].flatMap(([name, { gauge, samples }]) => {
+    const { thirds, isLevel } = judgeTrend(samples, gauge);
+    console.log(
+      `${name.padEnd(50)}${thirds.map((figure) => formatFigure(figure).padStart(9)).join('')}`,
+    );
+    return isLevel ? [] : [`${name} has not levelled off`];
+  });
+}
+
+const cluster = await ProcessCluster.start({ nodes: 3, settings: tlsSettings });
+try {
+  await using client = await connect({ brokers: cluster.brokers, tls: clientTls, logger: false });
+  const violations = [...(await run(cluster, client)), ...judgeSeries()];
+  for (const line of summarizeViolations(violations)) console.log(`FAILED ${line}`);
+  if (violations.length > 0) process.exitCode = 1;
+} finally {
+  const directory = evidenceDirectory('endurance');
+  writeFileSync(join(directory, 'samples.json'), JSON.stringify(Object.fromEntries(series)));
+  for (const { id, logPath } of cluster.nodes)
+    copyFileSync(logPath, join(directory, `node-${id}.log`));
+  await cluster.stop();
+}

@@ -1,0 +1,29 @@
+import { describe, expect, it } from 'vitest';
+import { type StepResult, summarize } from './results.ts';
+
+const passed: StepResult = { status: 'passed', commit: 'abc', seconds: 60 };
+
+function summarizeWith(second: StepResult | undefined) {
+  const suites = [{ name: 'soak', steps: [{ name: 'first' }, { name: 'second' }] }];
+  const { table, isComplete } = summarize(
+    suites,
+    { first: passed, ...(second && { second }) },
+    'abc',
+  );
+  return [table.split('\n').at(-1), isComplete];
+}
+
+describe('the table of a release run', () => {
+  it('is complete once every step has passed on the current commit', () => {
+    expect(summarizeWith(passed)).toEqual(['| soak | passed | abc | 2 |', true]);
+  });
+
+  it.each([
+    [{ ...passed, status: 'skipped' }, '| soak | SKIPPED second | abc | 2 |'],
+    [{ ...passed, status: 'failed' }, '| soak | FAILED second | abc | 2 |'],
+    [{ ...passed, commit: 'old' }, '| soak | passed | abc, old (earlier) | 2 |'],
+    [undefined, '| soak | 1 of 2 not run | abc | 1 |'],
+  ] as const)('is incomplete after %j, and says why', (second, row) => {
+    expect(summarizeWith(second)).toEqual([row, false]);
+  });
+});

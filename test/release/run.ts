@@ -1,0 +1,151 @@
+/** Entry point of `npm run test:release`. */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
+import {
+  closeSync,
+  existsSync,
+  mkdirSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { delimiter, join } from 'node:path';
+import { resultsPath } from '../support/evidence.ts';
+import { root } from '../support/repository.ts';
+import { parseToolOptions } from '../support/tool-options.ts';
+import { type StepResult, summarize } from './results.ts';
+import { releaseSuites, type Step, type Suite } from './suites.ts';
+
+const usage = `Runs every suite on the current commit, one at a time, and prints a table. On two cores this takes
+most of a day. Run it as root on Debian, with Go and micromamba, so that it can install what it needs.
+
+  npm run test:release                 run whatever has not passed on this commit
+  npm run test:release -- soak sweep   only these suites, or the steps whose names start like this
+  npm run test:release -- --table      print the table, and run nothing
+
+  --keep-earlier   do not repeat the steps that passed on an earlier commit
+  --restart        forget all results, and draw new seeds
+
+Suites: ${releaseSuites(0)
+  .map(({ name }) => name)
+  .join(', ')}
+
+Results and logs are kept in test-results/release. Exits with 0 only if every step has passed on
+this commit, with no test skipped.`;
+
+const { values, positionals } = parseToolOptions(usage, {
+  allowPositionals: true,
+  options: {
+    table: { type: 'boolean', default: false },
+    'keep-earlier': { type: 'boolean', default: false },
+    restart: { type: 'boolean', default: false },
+  },
+});
+
+interface State {
+  /** It stays the same after a failure, so that a fix has to pass the seed that failed. */
+  readonly seed: number;
+  readonly results: Record<string, StepResult>;
+}
+
+const directory = join(resultsPath, 'release');
+const statePath = join(directory, 'state.json');
+const reportPath = join(directory, 'report.json');
+const toolsPath = process.env['TEST_TOOLS'] ?? join(resultsPath, 'tools');
+const environment = {
+  ...process.env,
+  NO_COLOR: '1',
+  TEST_TOOLS: toolsPath,
+  TEST_REPORT: reportPath,
+  PATH: [process.env['PATH'], join(toolsPath, 'bin')].join(delimiter),
+};
+
+function git(...args: string[]): string {
+  return execFileSync('git', args, { cwd: root, encoding: 'utf8' }).trim();
+}
+
+/** A result names a commit, so nothing may differ from it, before a step or after. */
+function requireUnchanged(commit: string): void {
+  if (git('status', '--porcelain') !== '' || git('rev-parse', '--short=8', 'HEAD') !== commit)
+    throw new Error(`the working tree differs from ${commit}; commit or remove the changes first`);
+}
+
+function loadState(): State {
+  if (values.restart) rmSync(directory, { recursive: true, force: true });
+  mkdirSync(directory, { recursive: true });
+  if (existsSync(statePath)) return JSON.parse(readFileSync(statePath, 'utf8')) as State;
+  return { seed: 1_000 * randomInt(100, 100_000), results: {} };
+}
+
+function saveState(state: State): void {
+  writeFileSync(`${statePath}.new`, JSON.stringify(state, undefined, 2));
+  renameSync(`${statePath}.new`, statePath);
+}
+
+/** Runs a command with its output in a new log. The logs of earlier failures stay. */
+function execute(name: string, command: string): { isOk: boolean; log: string } {
+  const log = join(directory, `${name.replaceAll(/\W+/g, '-')}-${Date.now()}.log`);
+  const file = openSync(log, 'w');
+  const { status } = spawnSync('bash', ['-c', command], {
+    cwd: root,
+    env: environment,
+    stdio: ['ignore', file, file],
+  });
+  closeSync(file);
+  return { isOk: status === 0, log };
+}
+
+function hasSkippedTests(log: string): boolean {
+  if (!existsSync(reportPath)) return /^== .*: SKIPPED/m.test(readFileSync(log, 'utf8'));
+  const report = JSON.parse(readFileSync(reportPath, 'utf8')) as Record<string, number>;
+  return report['numPassedTests'] !== report['numTotalTests'];
+}
+
+function runStep({ name, command }: Step, commit: string): StepResult {
+  console.log(`${name}: running`);
+  rmSync(reportPath, { force: true });
+  const startMs = performance.now();
+  const { isOk, log } = execute(name, command);
+  const seconds = Math.round((performance.now() - startMs) / 1_000);
+  requireUnchanged(commit);
+  const status = isOk ? (hasSkippedTests(log) ? 'skipped' : 'passed') : 'failed';
+  console.log(`${name}: ${status} after ${seconds} s${status === 'passed' ? '' : `; see ${log}`}`);
+  return { status, commit, seconds };
+}
+
+function selectSteps(suite: Suite): readonly Step[] {
+  if (positionals.length === 0 || positionals.includes(suite.name)) return suite.steps;
+  return suite.steps.filter(({ name }) => positionals.some((start) => name.startsWith(start)));
+}
+
+function runSuite(suite: Suite, state: State, commit: string): void {
+  const steps = selectSteps(suite).filter(({ name }) => {
+    const result = state.results[name];
+    return result?.status !== 'passed' || (result.commit !== commit && !values['keep-earlier']);
+  });
+  if (steps.length === 0) return;
+  requireUnchanged(commit);
+  for (const command of suite.installs ?? []) {
+    const { isOk, log } = execute(`install for ${suite.name}`, command);
+    if (!isOk) console.log(`${suite.name}: could not install all that it needs; see ${log}`);
+  }
+  for (const step of steps) {
+    state.results[step.name] = runStep(step, commit);
+    saveState(state);
+  }
+}
+
+const head = git('rev-parse', '--short=8', 'HEAD');
+const state = loadState();
+const suites = releaseSuites(state.seed);
+const names = suites.flatMap(({ name, steps }) => [name, ...steps.map((step) => step.name)]);
+const unknown = positionals.find((start) => !names.some((name) => name.startsWith(start)));
+if (unknown !== undefined) throw new Error(`no suite or step is called "${unknown}"; see --help`);
+saveState(state);
+if (!values.table) for (const suite of suites) runSuite(suite, state, head);
+const { table, isComplete } = summarize(suites, state.results, head);
+console.log(`\nCommit ${head}, Node ${process.version}, seeds from ${state.seed}\n\n${table}`);
+console.log(`\n${isComplete ? 'Everything has' : 'Not everything has'} passed on this commit.`);
+process.exitCode = isComplete ? 0 : 1;
