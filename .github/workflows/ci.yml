@@ -33,3 +33,18 @@ jobs:
       - run: .ci/run
         env:
           CHROME_PATH: /usr/bin/google-chrome
+
+  # This job has not run yet. Once it has passed, remove continue-on-error.
+  macos:
+    runs-on: macos-latest
+    timeout-minutes: 15
+    continue-on-error: true
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v4
+        with:
+          node-version: 20
+          cache: npm
+      - run: npm ci && npm test
