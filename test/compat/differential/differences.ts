@@ -83,7 +83,7 @@ const cluster: Difference[] = [
   {
     kafka: 'Has several features that can be updated.',
     highwater: 'Only `highwater.version` can be.',
-    reason: 'One [feature level](../operations/upgrade.md#feature-levels) covers all formats.',
+    reason: 'One [feature level](compatibility.md#feature-levels) covers all formats.',
   },
   {
     kafka:
