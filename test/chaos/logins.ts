@@ -1,4 +1,4 @@
-/** Who the clients of a chaos run sign in as. Every request therefore passes an ACL check. */
+/** Credentials for the clients of a chaos run, whose cluster requires authentication. */
 import type { Client } from '../../client/index.ts';
 
 /** The super-user, who injects the administrative faults and audits the logs. */

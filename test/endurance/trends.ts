@@ -3,8 +3,8 @@ import { median } from '../../client/cli/report/figures.ts';
 
 export interface Gauge {
   /**
-   * What represents a period. Collection and compaction make a sawtooth, whose `lowest` points
-   * rise if something leaks.
+   * How a period's samples are summarized. Use `lowest` for a figure that garbage collection or
+   * compaction keeps reducing: its minimum rises only if something leaks.
    */
   readonly by: 'lowest' | 'median';
   /** Growth up to this much is noise, however small the figure. */

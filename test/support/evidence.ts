@@ -1,4 +1,4 @@
-/** What long test runs leave behind for whoever has to explain a failure. */
+/** Output directories and violation summaries for debugging failed test runs. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { root } from './repository.ts';
