@@ -503,8 +503,10 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     const { group } = upgrade.state;
     this.#classicGroups.upgrade(group, upgrade);
     this.#apply(group, records);
+    if (upgrade.records.length === 0) return;
     // Replacing a static member computes no targets, but the classic assignment may be unfinished.
-    if (upgrade.records.length > 0) this.#pendingRebalances.add(group);
+    if (this.#shouldDeferRebalance(group)) this.#pendingRebalances.add(group);
+    else this.#rebalance(group);
   }
 
   #downgradeIfClassic(group: string): void {
@@ -568,10 +570,14 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
       if (!this.writer.isWritable) return;
       this.#pendingRebalances.delete(group);
       this.#downgradeIfClassic(group);
-      const state = this.state.get(group) ?? emptyGroup(group);
-      this.#apply(group, decideRebalance(state, this.#affordableCatalog(state)).records);
-      yield 1 + 20 * state.members.size;
+      this.#rebalance(group);
+      yield 1 + 20 * (this.state.get(group)?.members.size ?? 0);
     }
+  }
+
+  #rebalance(group: string): void {
+    const state = this.state.get(group) ?? emptyGroup(group);
+    this.#apply(group, decideRebalance(state, this.#affordableCatalog(state)).records);
   }
 
   #removeMembers(state: GroupState, members: readonly string[], done?: CommitCallback): void {

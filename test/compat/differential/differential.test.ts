@@ -65,7 +65,7 @@ it('Highwater responds as Apache Kafka does, apart from the listed differences',
   const seeds = onlySeed ? [Number(onlySeed)] : Array.from({ length }, (_, index) => index + 1);
   const problems: string[] = [];
   for (const family of families) problems.push(...(await runFamily(addresses, family, seeds)));
-  expect(problems).toEqual([]);
+  expect(problems.join('\n\n')).toBe('');
 });
 
 /** Resolves to the error codes for a group and a transaction. Asking creates the internal topics. */
@@ -75,27 +75,27 @@ async function findCoordinators(address: string): Promise<number[]> {
   return [(await find(0)).errorCode, (await find(1)).errorCode];
 }
 
-/** Prints the shortest sequence for each kind of failure, and resolves to their summaries. */
+/** Prints the shortest sequence for each kind of failure, and resolves to a report of each. */
 async function runFamily(addresses: Addresses, family: Family, seeds: number[]): Promise<string[]> {
   const runs = new Map<Comparison, number>();
   await forEachConcurrent(seeds, concurrency, async (seed) => {
     runs.set(await Comparison.run(addresses, family, seed), seed);
   });
   const results = [...runs.keys()].sort((a, b) => a.transcript.length - b.transcript.length);
-  const problems = new Set<string>();
+  const problems = new Map<string, string>();
   for (const result of results) {
     const { failure, transcript } = result;
     if (failure === undefined || problems.has(failure.summary) || problems.size === maxReports)
       continue;
-    problems.add(failure.summary);
     const rerun = `DIFF_FAMILY=${family.name} DIFF_SEED=${runs.get(result)} npm run test:compat -- differential`;
+    problems.set(failure.summary, [failure.summary, rerun, failure.details].join('\n'));
     const steps = transcript.map((line, index) => `  ${index + 1}. ${line}`);
-    process.stdout.write(['', failure.summary, rerun, ...steps, failure.details, ''].join('\n'));
+    process.stdout.write(['', failure.summary, rerun, ...steps, ''].join('\n'));
   }
   const missed = family.goals.filter((goal) => !results.some(({ reached }) => reached.has(goal)));
   const mayMiss = seeds.length < seedsForGoals.all ? family.goals.length / 2 : 0;
   if (seeds.length >= seedsForGoals.half && missed.length > mayMiss)
-    problems.add(`never reached ${missed.join(', ')}`);
+    problems.set('goals', `never reached ${missed.join(', ')}`);
   const figures = [
     `${results.length} sequences`,
     `${results.flatMap(({ transcript }) => transcript).length} steps`,
@@ -105,5 +105,5 @@ async function runFamily(addresses: Addresses, family: Family, seeds: number[]):
     `${results.filter(({ failure }) => failure).length} failed`,
   ];
   process.stdout.write(`\n${family.name}: ${figures.join(', ')}\n`);
-  return Array.from(problems, (problem) => `${family.name}: ${problem}`);
+  return Array.from(problems.values(), (problem) => `${family.name}: ${problem}`);
 }

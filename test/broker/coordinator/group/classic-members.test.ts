@@ -71,6 +71,13 @@ describe('a live group that changes protocol', () => {
     expect(await poll({ instanceId: 'i' })).toMatchObject({ assigned: { length: 4 } });
   });
 
+  it('rebalances at once for a member that joins just after the change', async () => {
+    const { shard, poll } = await classicGroup();
+    await poll();
+    await poll({ memberId: 'z' });
+    expect([...shard.peekAll()][0]?.members.get('z')?.target.size).toBe(1);
+  });
+
   it('completes a join that was waiting at the classic barrier', async () => {
     const { shard, poll, settle } = await classicGroup();
     const joining = shard.classic.join('g', classicJoin('z'));
