@@ -45,7 +45,7 @@ export class FlushLatency {
       const file = await fs.open(path, 'create');
       try {
         await writeAll(file, [probeBytes], 0);
-        await this.measure(file.sync());
+        await this.measure(file.sync().then(() => true));
       } finally {
         await file.close();
       }
@@ -56,17 +56,21 @@ export class FlushLatency {
     }
   }
 
-  /** Times `flush`, and returns it unchanged. */
-  measure<Result>(flush: Promise<Result>): Promise<Result> {
+  /**
+   * Times `flush`, and returns it unchanged. It resolves to false if it synced nothing, which says
+   * nothing about the disk and would make a slow one look fast.
+   */
+  measure(flush: Promise<boolean>): Promise<boolean> {
     const running = { startMs: this.#clock.now() };
     this.#running.add(running);
-    const onEnd = (): void => {
-      const endMs = this.#clock.now();
+    const onEnd = (hasSynced: boolean): void => {
       this.#running.delete(running);
+      if (!hasSynced) return;
+      const endMs = this.#clock.now();
       this.#last = { tookMs: endMs - running.startMs, endMs };
       this.histogram.observe(this.#last.tookMs);
     };
-    flush.then(onEnd, onEnd);
+    flush.then(onEnd, () => onEnd(false));
     return flush;
   }
 }

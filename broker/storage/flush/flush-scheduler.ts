@@ -33,8 +33,11 @@ export interface FlushTarget extends JournaledLog {
    * The log requested a round but had no share in it, and should reconsider its pending batches.
    */
   onFlushSkipped(): void;
-  /** Flushes the log's own files, which stores everything written before the call. */
-  flushInPlace(): Promise<void>;
+  /**
+   * Flushes the log's own files, which stores everything written before the call. Resolves to false
+   * if they needed no sync.
+   */
+  flushInPlace(): Promise<boolean>;
   /** These two calls bracket a flush. `upTo` is the offset now stored, or undefined on failure. */
   onFlushStarted(): void;
   onFlushFinished(upTo: Offset | undefined): void;

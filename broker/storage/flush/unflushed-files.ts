@@ -28,7 +28,7 @@ export class UnflushedFiles {
   #flushedTo = 0;
   #cachedTo = 0;
   #unflushedBytes = 0;
-  #chain: Promise<void> = Promise.resolve();
+  #chain: Promise<unknown> = Promise.resolve();
 
   constructor(context: LogContext, folder: string) {
     this.#context = context;
@@ -80,8 +80,11 @@ export class UnflushedFiles {
     return this.#cachedTo > this.#flushedTo;
   }
 
-  /** Flushes everything written so far, which reaches at least `upTo`. Calls are serialized. */
-  flush(upTo: number): Promise<void> {
+  /**
+   * Flushes everything written so far, which reaches at least `upTo`. Calls are serialized, so this
+   * resolves to false if an earlier one left nothing to sync.
+   */
+  flush(upTo: number): Promise<boolean> {
     const run = this.#chain.then(async () => {
       if (this.#context.fatalError() !== undefined) {
         throw new HighwaterError(
@@ -89,6 +92,7 @@ export class UnflushedFiles {
           'cannot flush the log after a fatal storage error',
         );
       }
+      const hasSegments = this.#segments.size > 0;
       try {
         await this.#context.watchdog.watch(this.#flushOnce());
       } catch (error) {
@@ -98,6 +102,7 @@ export class UnflushedFiles {
         throw error;
       }
       this.#flushedTo = Math.max(this.#flushedTo, upTo);
+      return hasSegments;
     });
     this.#chain = run.catch(() => undefined);
     return run;

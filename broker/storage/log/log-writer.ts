@@ -148,7 +148,7 @@ export class LogWriter implements FlushTarget {
   }
 
   /** Flushes the written bytes without advancing `storedEnd`. For use in an exclusive task. */
-  flushFiles(): Promise<void> {
+  flushFiles(): Promise<unknown> {
     return this.#files.flush(this.#writtenEnd);
   }
 
@@ -200,13 +200,14 @@ export class LogWriter implements FlushTarget {
     this.#schedulePump();
   }
 
-  async flushInPlace(): Promise<void> {
+  async flushInPlace(): Promise<boolean> {
     const upTo = this.#writtenEnd;
     let flushedTo: Offset | undefined;
     this.onFlushStarted();
     try {
-      await this.#files.flush(upTo);
+      const hasSynced = await this.#files.flush(upTo);
       flushedTo = upTo;
+      return hasSynced;
     } finally {
       this.onFlushFinished(flushedTo);
     }

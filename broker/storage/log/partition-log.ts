@@ -1015,7 +1015,7 @@ export class PartitionLog {
     // from the snapshot, and finds a batch below the point only by scanning its segment from the
     // start.
     const recoveryPoint = segments.end;
-    const flush = (): Promise<void> => this.#writer.flushInPlace();
+    const flush = (): Promise<boolean> => this.#writer.flushInPlace();
     await (flushLimit?.run(flush) ?? flush());
     this.#metadata.recoveryPoint = recoveryPoint;
     this.#updateSizeAndAge(segments);
