@@ -24,6 +24,7 @@ const recordCount = 60;
 export async function createNode(
   directory: string,
   controller?: ProcessNode,
+  program?: string,
 ): Promise<ProcessNode> {
   const [listen, peer, http] = await freePorts(3);
   const id = controller === undefined ? 1 : 2;
@@ -40,6 +41,7 @@ export async function createNode(
       ['disk-reserve-bytes', '0'],
     ]),
     logPath: `${directory}.log`,
+    ...(program === undefined ? {} : { program }),
   });
 }
 

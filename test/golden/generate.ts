@@ -17,6 +17,7 @@ import { writeNode } from './capture-node.ts';
 import { captureWire } from './capture-wire.ts';
 import { writeQueueNode } from './queue-state.ts';
 import { schemaLines } from './schema-lines.ts';
+import { writeStoppedNode } from './stopped-node.ts';
 
 /** Packs the data directory that `write` fills, without its lock files. */
 async function captureDirectory<Expected>(
@@ -41,6 +42,7 @@ if (frozenLevels.has(level))
 await saveCapture('schema', schemaLines());
 await saveCapture('node', await captureDirectory(writeNode));
 await saveCapture('queue-node', await captureDirectory(writeQueueNode));
+await saveCapture('stopped-node', await captureDirectory(writeStoppedNode));
 await saveCapture('bucket', packFiles(await captureBucket()));
 await saveCapture('grpc', await captureGrpc());
 await saveCapture(

@@ -18,6 +18,7 @@ import { expectCoordinatorState } from './coordinator-state.ts';
 import { expectQueueState } from './queue-state.ts';
 import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
+import { expectStoppedRows, expectStoppedState } from './stopped-node.ts';
 
 describe.each(supportedLevels)('golden data of feature level %i', (level) => {
   it('starts a node from the data directory with all acknowledged data intact', async () => {
@@ -30,6 +31,12 @@ describe.each(supportedLevels)('golden data of feature level %i', (level) => {
 
   it('resumes a queue with every job in its stored state', async () =>
     withRecoveredNode((await loadCapture(level, 'queue-node')).files, expectQueueState));
+
+  it('starts a node that was shut down after an abort, a compaction and a snapshot', async () => {
+    const { files } = await loadCapture(level, 'stopped-node');
+    expect(Object.keys(files)).toContain('clean-stop');
+    await withRecoveredNode(files, expectStoppedState, expectStoppedRows);
+  });
 
   it('decodes every inter-node link frame and message', async () => {
     const kinds = (await loadCapture(level, 'wire')).flatMap(({ there, back }) =>
@@ -71,13 +78,15 @@ const methodCounts: Readonly<Record<number, number>> = { 1: 59 };
 async function withRecoveredNode(
   files: PackedFiles,
   check: (client: Client) => Promise<void>,
+  checkFiles?: (directory: string) => Promise<void>,
 ): Promise<void> {
   const scratch = await mkdtemp(join(tmpdir(), 'highwater-golden-'));
   const directory = join(scratch, 'node');
   await unpackFiles(files, directory);
   const node = await createNode(directory);
-  node.start();
   try {
+    await checkFiles?.(directory);
+    node.start();
     await node.ready();
     const client = await connect({ brokers: [node.grpc] });
     try {
