@@ -33,7 +33,10 @@ export class ProcessNode {
   readonly id: number;
   /** The most recent chunks of the node's log output. */
   readonly log: string[] = [];
+  /** The status and last log lines of each process that failed, or died of a signal that `kill` did not send. */
+  readonly crashes: string[] = [];
   readonly #options: ProcessNodeOptions;
+  readonly #signalled = new WeakMap<ChildProcess, NodeJS.Signals>();
   #child: ChildProcess | undefined;
   #exited: Promise<number | null> = Promise.resolve(null);
   /** Until the child has bound its ports, a response from them may come from another process. */
@@ -104,7 +107,11 @@ export class ProcessNode {
     child.stdout?.on('data', () => (this.#isListening = true));
     this.#exited = new Promise((resolve) => {
       // Unlike 'exit', 'close' fires after all output has been read.
-      child.once('close', (code) => resolve(code));
+      child.once('close', (code, signal) => {
+        if (code !== 0 && signal !== this.#signalled.get(child))
+          this.crashes.push(`node ${this.id} exited with ${code ?? signal}\n${this.#logTail}`);
+        resolve(code);
+      });
       child.once('error', (error) => {
         this.log.push(String(error));
         resolve(null);
@@ -121,6 +128,7 @@ export class ProcessNode {
   /** Sends the signal and resolves with the exit code. */
   async kill(signal: 'SIGKILL' | 'SIGTERM'): Promise<number | null> {
     if (this.#child === undefined || this.#child.exitCode !== null) return this.#exited;
+    if (this.isRunning) this.#signalled.set(this.#child, signal);
     this.#child.kill(signal);
     return this.#exited;
   }

@@ -104,6 +104,7 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     await Promise.all(clients.readers.map((reader) => reader.stop()));
     await client.close();
     await Promise.all(cluster.nodes.map((node) => node.kill('SIGTERM')));
+    violations.push(...cluster.nodes.flatMap(({ crashes }) => crashes).filter(isUnprovoked));
     violations.push(...auditFiles(cluster, assignments, history));
     const report = checkHistory(history);
     violations.push(...report.anomalies.filter(isForbidden).map(formatAnomaly));
@@ -194,6 +195,12 @@ async function startClients(
     producers: await Promise.all(options.map((workload) => ChaosProducer.start(workload))),
     readers: await Promise.all(options.map((workload) => ChaosReader.start(workload))),
   };
+}
+
+/** Only an injected disk error may make a node exit by itself. */
+function isUnprovoked(crash: string): boolean {
+  const fatal = crash.split('\n').findLast((line) => line.includes('"node-failed"')) ?? '';
+  return !/EIO|ENOSPC|DISK_FULL/.test(fatal);
 }
 
 function isForbidden({ partition, name }: Anomaly): boolean {

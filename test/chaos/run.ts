@@ -16,8 +16,9 @@ const usage = `Injects random faults into a four-node cluster under load, then c
 
 The kafka workload needs Python 3. Some workloads need a few minutes to be conclusive.
 
-Exits with 1 if a guarantee was broken, if corruption went undetected, or if a fault could not be
-completed. The nodes' data and logs, the client history and all violations are then in test-results.`;
+Exits with 1 if a guarantee was broken, if a node crashed, if corruption went undetected, or if a fault
+could not be completed. The nodes' data and logs, the client history and all violations are then in
+test-results.`;
 
 const { values } = parseToolOptions(usage, {
   options: {

@@ -111,8 +111,10 @@ export class ChaosReader {
   }
 
   #restart(): void {
-    const { topic, partition, record } = this.#options;
+    const { topic, partition, acks, record } = this.#options;
     this.#next = 0n;
+    // At any other level, the checker must see that the reader went backwards.
+    if (acks !== 'leader') return;
     record({ kind: 'assign', process: this.#process, partition: partitionName(topic, partition) });
   }
 

@@ -24,8 +24,8 @@ and topics come and go. Node 3 is restarted twelve times, and the others never. 
   npm run endurance                   one hour
   npm run endurance -- --minutes 10   a shorter run, in which not everything can level off
 
-Exits with 1 if a client failed, a record was lost or duplicated, or a figure still grew in the last
-third of the run. The samples and the nodes' logs are saved in test-results.`;
+Exits with 1 if a node crashed, a client failed or stalled, a record was lost or duplicated, or a figure
+still grew in the last third of the run. The samples and the nodes' logs are saved in test-results.`;
 
 const { values } = parseToolOptions(usage, {
   options: { minutes: { type: 'string', default: '60' } },
@@ -136,14 +136,15 @@ async function run(cluster: ProcessCluster, client: Client): Promise<string[]> {
       await sleep(Math.max(0, startMs + count * intervalMs - performance.now()));
       for (const id of [1, 2]) await sample(cluster.node(id), internalIds);
       const round = count / samplesPerRestart;
-      if (Number.isInteger(round))
-        await restart(cluster.node(3), round % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
+      if (!Number.isInteger(round)) continue;
+      await restart(cluster.node(3), round % 2 === 0 ? 'SIGTERM' : 'SIGKILL');
+      if (round % (restartCount / 3) === 0) traffic.requireProgress();
     }
   } finally {
     await traffic.finish();
   }
   console.log(Array.from(traffic.counts, ([name, count]) => `${count} ${name}`).join(', '));
-  return [...traffic.violations];
+  return [...traffic.violations, ...cluster.nodes.flatMap(({ crashes }) => crashes)];
 }
 
 function judgeSeries(): string[] {
@@ -163,7 +164,7 @@ try {
   for (const line of summarizeViolations(violations)) console.log(`FAILED ${line}`);
   if (violations.length > 0) process.exitCode = 1;
 } finally {
-  const directory = evidenceDirectory('endurance');
+  const directory = evidenceDirectory(`endurance-${Date.now()}`);
   writeFileSync(join(directory, 'samples.json'), JSON.stringify(Object.fromEntries(series)));
   for (const { id, logPath } of cluster.nodes)
     copyFileSync(logPath, join(directory, `node-${id}.log`));

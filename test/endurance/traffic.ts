@@ -14,9 +14,19 @@ const leftoverMs = 180_000;
 /** Small enough for retention to delete within the first minutes. */
 const config = { 'segment.bytes': 2 * 1024 * 1024, 'retention.bytes': 4 * 1024 * 1024 };
 
+const jobsPerTransaction = 5;
+const visitKinds = ['group', 'transaction', 'lock', 'queue', 'kafka'];
+const activities = [
+  'sends',
+  'transactions',
+  'locks',
+  'jobs',
+  ...visitKinds.map((kind) => `${kind} visits`),
+];
+
 export class Traffic {
   readonly violations: string[] = [];
-  /** How often each activity has succeeded, or each kind of visit has failed. */
+  /** How often each activity has succeeded. */
   readonly counts = new Map<string, number>();
   readonly #client: Client;
   readonly #brokers: readonly string[];
@@ -25,6 +35,7 @@ export class Traffic {
   readonly #sent = Array.from({ length: partitions }, () => 0);
   readonly #read = Array.from({ length: partitions }, () => 0);
   #visitor: ChildProcess | undefined;
+  #earlierCounts: ReadonlyMap<string, number> = new Map();
 
   constructor(client: Client, brokers: readonly string[]) {
     this.#client = client;
@@ -37,7 +48,10 @@ export class Traffic {
     await client.admin.createTopic({ name: 'jobs', partitions: 1, config });
     await client.admin.createQueue({ name: 'workers', topics: ['jobs'] });
     const transactional = client.producer({ transactionalId: 'scheduler' });
-    const jobs = Array.from({ length: 5 }, () => ({ topic: 'jobs', value: 'job' }));
+    const jobs = Array.from({ length: jobsPerTransaction }, () => ({
+      topic: 'jobs',
+      value: 'job',
+    }));
     this.#repeat('sends', tickMs, this.#sender());
     this.#repeat('transactions', tickMs, () => transactional.sendBatch(jobs, { atomic: true }));
     this.#repeat('locks', tickMs, async () => (await client.lock('scheduler')).release());
@@ -51,6 +65,14 @@ export class Traffic {
     );
   }
 
+  /** Reports each activity that has not succeeded since the last call. A visit that hangs reports nothing itself. */
+  requireProgress(): void {
+    for (const name of activities)
+      if (this.counts.get(name) === this.#earlierCounts.get(name))
+        this.violations.push(`${name} have stalled`);
+    this.#earlierCounts = new Map(this.counts);
+  }
+
   /** Stops writing, and waits until everything has been read. */
   async finish(): Promise<void> {
     this.#stop.abort();
@@ -58,6 +80,9 @@ export class Traffic {
     this.#visitor?.kill('SIGKILL');
     const isRead = async () => this.#read.join() === this.#sent.join();
     await this.#report('the consumer', until(isRead, Boolean, 'every record to be read', 60_000));
+    const count = (name: string): number => this.counts.get(name) ?? 0;
+    const isDone = async () => count('jobs') >= jobsPerTransaction * count('transactions');
+    await this.#report('the worker', until(isDone, Boolean, 'every job to be run', 60_000));
   }
 
   /** Each value is the offset that its record must get. */

@@ -169,5 +169,13 @@ test('a history with too few acknowledged sends is reported as inconclusive', ()
     (operation): Operation =>
       operation.kind === 'send' ? { ...operation, outcome: 'info' } : operation,
   );
-  expect(inconclusiveReason(checkHistory(unacknowledged))).toContain('0 of 400');
+  expect(inconclusiveReason(checkHistory(unacknowledged))).toContain('only 0 of');
+});
+
+test('a history in which one reader read nothing is reported as inconclusive', () => {
+  const unread = history.filter(
+    (operation) =>
+      operation.kind !== 'poll' || operation.partition !== 'p0' || 'finalReplica' in operation,
+  );
+  expect(inconclusiveReason(checkHistory(unread))).toMatch(/only 0 of .* of p0 were read/);
 });

@@ -1,5 +1,6 @@
 /** Checks a client history for lost, duplicated, reordered and phantom records. */
-import type { History, Operation, Poll, Send } from './operation.ts';
+import { groupBy } from '../../../proto/model/group-by.ts';
+import type { History, Poll, Send } from './operation.ts';
 
 const checkers: readonly Checker[] = [
   inconsistentOffsets,
@@ -16,38 +17,51 @@ const checkers: readonly Checker[] = [
   doubleLeader,
 ];
 
-export interface HistoryReport {
-  readonly anomalies: readonly Anomaly[];
+interface Activity {
   readonly sends: { readonly ok: number; readonly fail: number; readonly info: number };
+  /** By the readers that ran during the faults, and not by the final reads of each replica. */
   readonly recordsRead: number;
 }
 
+export interface HistoryReport extends Activity {
+  readonly anomalies: readonly Anomaly[];
+  readonly partitions: ReadonlyMap<string, Activity>;
+}
+
 export function checkHistory(history: History): HistoryReport {
-  const sends = { ok: 0, fail: 0, info: 0 };
-  let recordsRead = 0;
-  const byPartition = new Map<string, Operation[]>();
-  for (const operation of history) {
-    const operations = byPartition.get(operation.partition) ?? [];
-    byPartition.set(operation.partition, operations);
-    operations.push(operation);
-    if (operation.kind === 'send') sends[operation.outcome]++;
-    if (operation.kind === 'poll') recordsRead += operation.records.length;
-  }
+  const byPartition = groupBy(history, ({ partition }) => partition);
   const anomalies: Anomaly[] = [];
+  const partitions = new Map<string, Activity>();
   for (const [partition, log] of reconstructLogs(history)) {
     const input = { partition, log, history: byPartition.get(partition) ?? [] };
     for (const check of checkers) anomalies.push(...check(input));
+    partitions.set(partition, countActivity(input.history));
   }
-  return { anomalies, sends, recordsRead };
+  return { anomalies, partitions, ...countActivity(history) };
+}
+
+function countActivity(history: History): Activity {
+  const sends = { ok: 0, fail: 0, info: 0 };
+  let recordsRead = 0;
+  for (const operation of history) {
+    if (operation.kind === 'send') sends[operation.outcome]++;
+    if (operation.kind === 'poll' && operation.finalReplica === undefined)
+      recordsRead += operation.records.length;
+  }
+  return { sends, recordsRead };
 }
 
 /** Explains why a history is too thin to prove anything, or returns undefined if it is not. */
-export function inconclusiveReason({ sends, recordsRead }: HistoryReport): string | undefined {
-  const total = sends.ok + sends.fail + sends.info;
-  if (total === 0 || sends.ok / total < 0.2)
-    return `only ${sends.ok} of ${total} sends were acknowledged`;
-  if (recordsRead < sends.ok) return `${recordsRead} records read, ${sends.ok} acknowledged`;
-  return undefined;
+export function inconclusiveReason({ partitions }: HistoryReport): string | undefined {
+  for (const [name, { sends, recordsRead }] of partitions) {
+    const total = sends.ok + sends.fail + sends.info;
+    if (total === 0 || sends.ok / total < 0.2)
+      return `only ${sends.ok} of ${total} sends to ${name} were acknowledged`;
+    // A reader is stopped without waiting for it, and acks=leader may lose records.
+    if (recordsRead < 0.8 * sends.ok)
+      return `only ${recordsRead} of the ${sends.ok} acknowledged records of ${name} were read`;
+  }
+  return partitions.size === 0 ? 'nothing was sent' : undefined;
 }
 
 /** A violated guarantee, with a description of the evidence. */
