@@ -21,6 +21,7 @@ describe('the table of a release run', () => {
   it.each([
     [{ ...passed, status: 'skipped' }, '| soak | SKIPPED second | abc | 2 |'],
     [{ ...passed, status: 'failed' }, '| soak | FAILED second | abc | 2 |'],
+    [{ ...passed, hasFailedBefore: true }, '| soak | FAILED ONCE second | abc | 2 |'],
     [{ ...passed, commit: 'old' }, '| soak | passed | abc, old (earlier) | 2 |'],
     [undefined, '| soak | 1 of 2 not run | abc | 1 |'],
   ] as const)('is incomplete after %j, and says why', (second, row) => {

@@ -5,6 +5,8 @@ export interface StepResult {
   readonly status: 'passed' | 'failed' | 'skipped';
   readonly commit: string;
   readonly seconds: number;
+  /** An earlier attempt on the same commit failed, so the failure is still unexplained. */
+  readonly hasFailedBefore?: boolean;
 }
 
 /** The latest result of each step, by name. */
@@ -28,6 +30,9 @@ export function summarize(suites: readonly SuiteSteps[], results: Results, head:
       steps.map((step) => step.name).filter((step) => results[step]?.status === status);
     const problems = [
       ...having('failed').map((step) => `FAILED ${step}`),
+      ...having('passed')
+        .filter((step) => results[step]?.hasFailedBefore)
+        .map((step) => `FAILED ONCE ${step}`),
       ...having('skipped').map((step) => `SKIPPED ${step}`),
       ...(having(undefined).length > 0
         ? [`${having(undefined).length} of ${steps.length} not run`]

@@ -33,7 +33,7 @@ Suites: ${releaseSuites(0)
   .join(', ')}
 
 Results and logs are kept in test-results/release. Exits with 0 only if every step has passed on
-this commit, with no test skipped.`;
+this commit, at its first attempt and with no test skipped.`;
 
 const { values, positionals } = parseToolOptions(usage, {
   allowPositionals: true,
@@ -103,7 +103,7 @@ function hasSkippedTests(log: string): boolean {
   return report['numPassedTests'] !== report['numTotalTests'];
 }
 
-function runStep({ name, command }: Step, commit: string): StepResult {
+function runStep({ name, command }: Step, commit: string, last?: StepResult): StepResult {
   console.log(`${name}: running`);
   rmSync(reportPath, { force: true });
   const startMs = performance.now();
@@ -112,7 +112,9 @@ function runStep({ name, command }: Step, commit: string): StepResult {
   requireUnchanged(commit);
   const status = isOk ? (hasSkippedTests(log) ? 'skipped' : 'passed') : 'failed';
   console.log(`${name}: ${status} after ${seconds} s${status === 'passed' ? '' : `; see ${log}`}`);
-  return { status, commit, seconds };
+  const hasFailedBefore =
+    last?.commit === commit && (last.status === 'failed' || last.hasFailedBefore === true);
+  return { status, commit, seconds, hasFailedBefore };
 }
 
 function selectSteps(suite: Suite): readonly Step[] {
@@ -123,7 +125,8 @@ function selectSteps(suite: Suite): readonly Step[] {
 function runSuite(suite: Suite, state: State, commit: string): void {
   const steps = selectSteps(suite).filter(({ name }) => {
     const result = state.results[name];
-    return result?.status !== 'passed' || (result.commit !== commit && !values['keep-earlier']);
+    if (result?.status !== 'passed') return true;
+    return result.commit !== commit && (!values['keep-earlier'] || result.hasFailedBefore);
   });
   if (steps.length === 0) return;
   requireUnchanged(commit);
@@ -132,7 +135,7 @@ function runSuite(suite: Suite, state: State, commit: string): void {
     if (!isOk) console.log(`${suite.name}: could not install all that it needs; see ${log}`);
   }
   for (const step of steps) {
-    state.results[step.name] = runStep(step, commit);
+    state.results[step.name] = runStep(step, commit, state.results[step.name]);
     saveState(state);
   }
 }

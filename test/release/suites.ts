@@ -24,13 +24,15 @@ const grpcurl =
 const localBase = 'localhost/highwater-base';
 const baseImage = `test -n "$BASE_IMAGE" || STORAGE_DRIVER=vfs buildah inspect ${localBase} >/dev/null || test/image/make-base.sh`;
 
-/** Runs a command in a new clone of the current commit. */
+/** Runs a command in a new clone of the current commit. A failure keeps the clone, and its evidence. */
 const inClone = (command: string): string =>
-  `clone=$(mktemp -d) && trap 'rm -rf "$clone"' EXIT && git clone -q . "$clone" && cd "$clone" && ${command}`;
+  `clone=$(mktemp -d) && echo "$clone" && git clone -q . "$clone" && (cd "$clone" && ${command}) && rm -rf "$clone"`;
 
-/** One step for each test file in a folder. The runner reads the report to find skipped tests. */
+/** The runner reads this report to find skipped tests. */
+const reporters = '--reporter verbose --reporter json --outputFile "$TEST_REPORT"';
+
+/** One step for each test file in a folder. */
 function testFiles(folder: string, prefix = ''): Step[] {
-  const reporters = '--reporter verbose --reporter json --outputFile "$TEST_REPORT"';
   return projectFiles()
     .filter((path) => path.startsWith(`test/${folder}/`) && path.endsWith('.test.ts'))
     .map((path) => ({
@@ -38,6 +40,12 @@ function testFiles(folder: string, prefix = ''): Step[] {
       command: `${prefix}npx vitest run --project ${folder} ${reporters} ${path}`,
     }));
 }
+
+/** CI selects these tests by tag, so its output cannot tell whether one skipped itself. */
+const unitTests: Step = {
+  name: 'unit',
+  command: `npx vitest run --project fast --project isolated --project slow ${reporters}`,
+};
 
 function script(name: string, args = ''): Step {
   return { name: `${name} ${args}`.trim(), command: `npm run -s ${name} -- ${args}` };
@@ -63,6 +71,7 @@ export function releaseSuites(seed: number): Suite[] {
         },
       ],
     },
+    { name: 'unit', steps: [unitTests] },
     { name: 'integration', installs: [toolchains], steps: testFiles('integration') },
     { name: 'browser', installs: [browser], steps: testFiles('browser') },
     { name: 'compat', installs: [toolchains, conda('s3')], steps: testFiles('compat') },

@@ -166,7 +166,9 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
 /** Fails the command if no seed reached some coverage goal. */
 function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Variant[]): void {
   const defaults = { quorum: quorumGoals, backup: backupGoals }[values.of] ?? clusterGoals;
-  const goals = selected.length === 0 ? defaults : variantGoals(selected);
+  // Other variants change the faults or remove workloads, so they reach only their own goals.
+  const hasDefaults = selected.length === 0 || selected === everyFeature;
+  const goals = [...(hasDefaults ? defaults : []), ...variantGoals(selected)];
   const missing = goals.filter((goal) => !reached.has(goal));
   if (missing.length === 0) return;
   console.log(`NEVER REACHED ${missing.join(', ')}`);

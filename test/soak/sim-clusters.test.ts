@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { variantGoals } from '../sim/cluster/variants/variants.ts';
 import { clusterGoals } from '../sim/goals.ts';
 import { runSeeds } from '../sim/runner/seed-pool.ts';
 
@@ -72,3 +73,11 @@ it('partly reachable leaders and controllers in a simulation step down without l
   expect(reached.get('leadership-offered')).toBeGreaterThan(0);
   expect(reached.get('controller-unreachable')).toBeGreaterThan(0);
 });
+
+it.each(['machines', 'tiered'] as const)(
+  'simulated clusters with only the %s variant keep all invariants and reach its goals',
+  async (variant) => {
+    const reached = await runSeeds(1, 100, { variants: [variant] });
+    expect(variantGoals([variant]).filter((goal) => !reached.has(goal))).toEqual([]);
+  },
+);
