@@ -1,4 +1,5 @@
 /** Finds the reasons why the figures of a valid run may still mislead. */
+import { plural } from '../../client/cli/output.ts';
 import { formatFigure, median } from '../../client/cli/report/figures.ts';
 import { labelsFor } from './labels.ts';
 import {
@@ -32,6 +33,10 @@ function setUpWarnings({ clusters, machine, settings }: Run): string[] {
       clusters.some(({ hasFaultProxy }) => hasFaultProxy),
       'Replication passed through the fault proxy of the development cluster, which takes about as much CPU as a node. Use --own-cluster to measure without it.',
     ],
+    ...clusters.map(({ name, brokerCount }): [boolean, string] => [
+      brokerCount < 3,
+      `${name} has only ${plural(brokerCount, 'live broker')}, so the figures do not show the cost of three replicas. Start any node that is down, or use --own-cluster.`,
+    ]),
     ...clusters.map(({ name, hasQuotas }): [boolean, string] => [
       hasQuotas,
       `${name} has quotas. If one applies to this principal, the figures show that limit.`,

@@ -9,6 +9,14 @@ describe('the warnings of a benchmark', () => {
     expect(findWarnings(resultOf(steady))).toEqual([]);
   });
 
+  it('say that a cluster has too few live brokers for three replicas', () => {
+    const result = resultOf(steady);
+    const clusters = result.clusters.map((facts) => ({ ...facts, brokerCount: 2 }));
+    expect(findWarnings({ ...result, clusters })).toEqual([
+      expect.stringContaining('has only 2 live brokers'),
+    ]);
+  });
+
   it.each([
     ['The load generator was the limit', [sampleOf(100, { writerBusyShare: 0.95 })]],
     [
