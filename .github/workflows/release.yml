@@ -1,4 +1,4 @@
-# Publishes the image, the chart and the package for a tag such as v1.2.3. See CONTRIBUTING.md.
+# Publishes the image, the chart and the packages for a tag such as v1.2.3. See CONTRIBUTING.md.
 name: Release
 
 on:
@@ -76,8 +76,11 @@ jobs:
           helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"
           helm push "$RUNNER_TEMP"/release/chart/*.tgz "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
       # After the others, because npm never accepts a version twice.
-      - name: Package
-        run: npm publish "$RUNNER_TEMP"/release/*.tgz --provenance --access public --tag "$NPM_TAG"
+      - name: Packages
+        run: |
+          for package in "$RUNNER_TEMP"/release/*.tgz; do
+            npm publish "$package" --provenance --access public --tag "$NPM_TAG"
+          done
         env:
           NPM_TAG: ${{ env.IS_PRERELEASE == 'true' && 'next' || 'latest' }}
       - name: Release notes

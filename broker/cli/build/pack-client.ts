@@ -27,6 +27,7 @@ interface Manifest {
   readonly name: string;
   readonly version: string;
   readonly license: string;
+  readonly repository?: object;
   readonly engines: object;
   readonly dependencies: Readonly<Record<string, string>>;
   readonly optionalDependencies: Readonly<Record<string, string>>;
@@ -126,8 +127,8 @@ function copyDeclarations(): void {
 }
 
 function clientManifest(): object {
-  const { version, license, engines, dependencies, optionalDependencies, peerDependencies } =
-    readManifest('.');
+  const { version, license, repository, engines, ...needs } = readManifest('.');
+  const { dependencies, optionalDependencies, peerDependencies } = needs;
   // Only nodes use these two.
   const { koffi: _calls, 'aws-crt': _checksums, ...codecs } = optionalDependencies;
   const peer = '@opentelemetry/api';
@@ -136,6 +137,7 @@ function clientManifest(): object {
     version,
     description: 'The TypeScript client for the Highwater log broker.',
     license,
+    repository,
     engines,
     type: 'commonjs',
     main: './index.js',
