@@ -40,7 +40,11 @@ export const planOptions: readonly CommandOption[] = [
   ),
   list('record-bytes', 'SIZE', 'Size of each value.'),
   list('partitions', 'COUNT', 'Partitions of the topic.'),
-  list('replication-factor', 'COUNT', 'Replicas of each partition (default 3).'),
+  list(
+    'replication-factor',
+    'COUNT',
+    'Replicas of each partition (default 3, or one per live broker).',
+  ),
   list('producers', 'COUNT', 'Producers that write at once.'),
   list('compression', 'CODEC', `${compressionNames.join(', ')}. Values are then JSON.`),
   list('rate', 'NUMBER', 'Records per second, instead of full speed.'),

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import type { ClusterFacts } from '../../../broker/bench/result.ts';
 import { findWarnings } from '../../../broker/bench/warnings.ts';
 import { resultOf, rowOf, sampleOf } from './results.ts';
 
@@ -10,9 +11,8 @@ describe('the warnings of a benchmark', () => {
   });
 
   it('say that a cluster has too few live brokers for three replicas', () => {
-    const result = resultOf(steady);
-    const clusters = result.clusters.map((facts) => ({ ...facts, brokerCount: 2 }));
-    expect(findWarnings({ ...result, clusters })).toEqual([
+    const clusters = [{ name: 'Highwater', brokerCount: 2 } as ClusterFacts];
+    expect(findWarnings({ ...resultOf(steady), clusters })).toEqual([
       expect.stringContaining('has only 2 live brokers'),
     ]);
   });
