@@ -9,7 +9,12 @@ import {
 import { extentsFrom } from '../../../broker/tiering/core/manifest.ts';
 import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
-import { partitionNumber, type TopicIdPartition, topicId } from '../../../proto/model/ids.ts';
+import {
+  partitionNumber,
+  type TopicId,
+  type TopicIdPartition,
+  topicId,
+} from '../../../proto/model/ids.ts';
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
@@ -44,7 +49,10 @@ export class TieringChecker implements Checker {
         const { remote, startOffset } = replica.log;
         if (remote === undefined || startOffset === 0) continue;
         const partitionKey = `${replica.topicId}/${replica.partition}`;
-        const end = this.#listings.get(partitionKey)?.manifest.endOffset ?? 0;
+        const listing = this.#listings.get(partitionKey);
+        // A node may go on uploading a deleted topic until it hears of it, which is not tracked.
+        if (this.#isDeleted(replica.topicId, listing)) continue;
+        const end = listing?.manifest.endOffset ?? 0;
         if (startOffset > end)
           throw new Violation(
             'S37',
@@ -87,16 +95,17 @@ export class TieringChecker implements Checker {
     const isManifest = key.startsWith('manifests/');
     const listing = this.#listings.get(parsed.partitionKey);
     // The backup simulator checks that a deleted topic stays for as long as a recovery point has it.
-    if (!image.topics.has(parsed.topicId) && this.#isDeleted(listing)) return;
+    if (this.#isDeleted(parsed.topicId, listing)) return;
     if (isManifest && bytes !== undefined) this.#onManifest(parsed, decodeManifest(bytes));
     else if (isManifest || listing?.keys.has(key))
       world.fail('S39', `${key} was changed while in use`);
     else if (bytes === undefined) world.reach('orphan removed');
   }
 
-  /** Whether the metadata is newer than the manifest, so that a missing topic is not merely unknown. */
-  #isDeleted(listing: Listing | undefined): boolean {
-    return listing !== undefined && this.#cluster.image.revision > listing.manifest.revision;
+  /** The metadata must be newer than the manifest, or a missing topic may merely be unknown. */
+  #isDeleted(id: TopicId, listing: Listing | undefined): boolean {
+    const { topics, revision } = this.#cluster.image;
+    return !topics.has(id) && listing !== undefined && revision > listing.manifest.revision;
   }
 
   #onManifest(key: BucketKey, manifest: Manifest | undefined): void {
