@@ -17,7 +17,7 @@ import {
   truncateSync,
   writeSync,
 } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../broker/testing/cluster-view.ts';
 import { oneOf } from '../../fuzz/random.ts';
@@ -72,16 +72,15 @@ export async function corruptLiveSegment(context: FaultContext): Promise<void> {
   await node.ready(detectionTimeoutMs);
   const path = pickSealedSegment(node.data, context.random);
   if (path === undefined) return;
-  const newLines = tailLog(node.logPath);
-  const isDiscarded = watchDiscard(path);
+  const isRepaired = watchRepair(node.logPath, path);
   try {
     flipRandomBit(path, context.random);
   } catch (caught) {
-    if (isDiscarded()) return;
+    if (isRepaired()) return;
     throw caught;
   }
   context.stats.filesCorrupted++;
-  await waitForRepair(path, () => showsRepair(newLines(), path, isDiscarded));
+  await waitForRepair(path, isRepaired);
 }
 
 /** Corrupts, truncates or deletes a sealed segment while the node is down. */
@@ -89,7 +88,6 @@ export async function corruptOfflineSegment(context: FaultContext): Promise<void
   const { random } = context;
   const node = context.cluster.node(context.node);
   await killHard(context, node.id);
-  const newLines = tailLog(node.logPath);
   const path = pickSealedSegment(node.data, random);
   const original = path === undefined ? undefined : readFileSync(path);
   if (path !== undefined) {
@@ -101,12 +99,12 @@ export async function corruptOfflineSegment(context: FaultContext): Promise<void
   }
   await sleep(context.durationMs);
   if (path === undefined) return node.start();
-  const isDiscarded = watchDiscard(path);
+  const isRepaired = watchRepair(node.logPath, path);
   node.start();
   await node.ready(detectionTimeoutMs);
   // Recovery may restore the segment from the flush journal without noticing the damage.
   const isRestored = (): boolean => original !== undefined && beginsWith(path, original);
-  await waitForRepair(path, () => isRestored() || showsRepair(newLines(), path, isDiscarded));
+  await waitForRepair(path, () => isRestored() || isRepaired());
 }
 
 /** Corrupts the flush journal while the node is down, losing data that was durable only there. */
@@ -151,18 +149,21 @@ async function waitForRepair(path: string, isRepaired: () => boolean): Promise<v
 }
 
 /**
- * Whether the scrubber or recovery reported the damage and the replica has resumed following.
- * Between the two events the cluster can look healthy for seconds, and corruption injected then
+ * Returns a test of whether the node has reported the damage and dropped the later segments, to copy
+ * them again. Between the two the cluster can look healthy for seconds, and corruption injected then
  * could be truncated away without ever being reported. Damage that was discarded needs no report.
  */
-function showsRepair(lines: readonly string[], path: string, isDiscarded: () => boolean): boolean {
-  const folder = path.split('/').at(-2) ?? '';
-  const dash = folder.lastIndexOf('-');
-  const log = new RegExp(`"${folder.slice(0, dash)}","partition":${folder.slice(dash + 1)}\\b`);
-  const partitionLines = lines.filter((line) => log.test(line));
-  const found = partitionLines.findIndex(reportsDamage);
-  if (found < 0) return isDiscarded();
-  return partitionLines.slice(found).some((line) => line.includes('"event":"following"'));
+function watchRepair(logPath: string, path: string): () => boolean {
+  const newLines = tailLog(logPath);
+  const isDiscarded = watchDiscard(path);
+  const log = basename(dirname(path));
+  const next = segmentsIn(dirname(path)).find((other) => other > path) ?? path;
+  const createdMs = () => statSync(next, { throwIfNoEntry: false })?.birthtimeMs;
+  const createdBeforeMs = createdMs();
+  return () =>
+    newLines().some((line) => reportsDamage(line, log))
+      ? createdMs() !== createdBeforeMs
+      : isDiscarded();
 }
 
 /**
@@ -180,8 +181,11 @@ function watchDiscard(path: string): () => boolean {
   };
 }
 
-function reportsDamage(line: string): boolean {
-  return line.includes('"event":"log-damaged"') || line.includes('"verdict":"damaged"');
+/** The scrubber names a log by its topic ID and partition, and recovery by its folder. */
+function reportsDamage(line: string, log: string): boolean {
+  if (line.includes('"verdict":"damaged"')) return line.includes(`"log":"${log}"`);
+  const partition = log.replace(/-(\d+)$/, '","partition":$1,');
+  return line.includes('"event":"log-damaged"') && line.includes(partition);
 }
 
 /** Returns a function that reads the lines logged since this call. */
