@@ -58,6 +58,16 @@ describe('killing a process that uses the lossy disk', () => {
 const moduleOf = (path: string) => JSON.stringify(new URL(path, import.meta.url).href);
 
 describe('LossyFileSystem', () => {
+  it('reopens a file that was renamed while it was open', async () => {
+    const lossy = new LossyFileSystem(new MemoryDisk().mount());
+    const file = await lossy.open('/a', 'create');
+    await file.write([Buffer.from('synced')], 0);
+    await file.sync();
+    await lossy.rename('/a', '/b');
+    await file.close();
+    expect(await contentOf(lossy, '/b')).toBe('synced');
+  });
+
   it('loses exactly the unsynced bytes when a real process gets SIGKILL', {
     tags: 'slow',
   }, async () => {

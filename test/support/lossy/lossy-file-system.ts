@@ -30,12 +30,15 @@ export class LossyFileSystem implements FileSystem {
       opening.catch(() => this.#files.delete(path));
     }
     const file = await opening;
+    // Its last handle was closed while this call waited.
+    if (file.isClosed) return this.open(path, mode);
     file.openCount++;
     const release = async () => {
       file.openCount--;
-      const isListed = this.#files.get(path) === opening;
-      if (file.openCount > 0 || (isListed && file.hasUnsynced)) return;
-      if (isListed) this.#files.delete(path);
+      // The file may have been renamed or removed since it was opened.
+      const [listedAs] = [...this.#files].find(([, other]) => other === opening) ?? [];
+      if (file.openCount > 0 || (listedAs !== undefined && file.hasUnsynced)) return;
+      if (listedAs !== undefined) this.#files.delete(listedAs);
       await file.close();
     };
     return new LossyFileHandle(file, path, mode !== 'read', release);
@@ -165,6 +168,7 @@ class LossyFile {
   readonly #inner: FileHandle;
   /** Open handles. The real file is closed with the last one, if everything is synced. */
   openCount = 0;
+  isClosed = false;
   #size: number;
   #unsynced: UnsyncedChange[] = [];
   #lastSync: Promise<void> = Promise.resolve();
@@ -225,6 +229,7 @@ class LossyFile {
   }
 
   close(): Promise<void> {
+    this.isClosed = true;
     return this.#inner.close();
   }
 }
