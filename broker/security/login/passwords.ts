@@ -85,11 +85,14 @@ export class Passwords {
       const identity = identityOf(user, isSuperUser);
       return { identity, mechanism: 'password', expiresAtMs: Number.POSITIVE_INFINITY, isRevoked };
     }
-    if (source === 'not-loaded' || this.#options.image() === emptyImage)
-      throw new HighwaterError('CONNECTION_LOST', 'this node has not loaded the users yet', {
-        outcome: 'not-written',
-      });
+    if (source === 'not-loaded') throw usersNotLoaded();
+    this.requireUsers();
     throw new WrongPassword(source === 'decoy' ? undefined : user);
+  }
+
+  /** Throws a retriable error until the node has caught up with the metadata. */
+  requireUsers(): void {
+    if (this.#options.image() === emptyImage) throw usersNotLoaded();
   }
 
   /** Returns the user's identity, unless it no longer exists. */
@@ -127,6 +130,12 @@ export class Passwords {
       );
     return this.#superUserCredentials.get(mechanism);
   }
+}
+
+function usersNotLoaded(): HighwaterError {
+  return new HighwaterError('CONNECTION_LOST', 'this node has not loaded the users yet', {
+    outcome: 'not-written',
+  });
 }
 
 function identityOf(name: string, isSuperUser: boolean): Identity {

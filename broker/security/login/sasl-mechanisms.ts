@@ -48,6 +48,9 @@ function scram(mechanism: ScramMechanism, passwords: Passwords): SaslStep {
   const { hash } = scramMechanisms[mechanism];
   return async (firstMessage) => {
     const first = parseScramFirst(firstMessage);
+    // A challenge would make every waiting client hash its password in vain, on each reconnection.
+    // The super-user is refused too, since an exception would reveal its name.
+    passwords.requireUsers();
     const verifier = await passwords.verifierOf(first.user, mechanism);
     const nonce = first.clientNonce + randomBytes(18).toString('hex');
     const challenge = `r=${nonce},s=${verifier.salt.toString('base64')},i=${verifier.iterations}`;

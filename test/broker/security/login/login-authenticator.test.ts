@@ -5,6 +5,7 @@ import { OAuth2Server } from 'oauth2-mock-server';
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAccessControl } from '../../../../broker/security/access-control.ts';
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
+import { firstSaslStep } from '../../../../broker/security/login/sasl-mechanisms.ts';
 import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
@@ -129,7 +130,7 @@ describe('passwords', () => {
   });
 
   describe('on a node without TLS or metadata', () => {
-    const signInFrom = async (connection: string, user: string, settings = {}) => {
+    const setUp = (settings = {}) => {
       const config = singleNodeConfig('data', {
         'super-user': 'root',
         'super-user-password': password,
@@ -139,6 +140,10 @@ describe('passwords', () => {
         image: () => emptyImage,
         clusterId: () => 'cluster',
       });
+      return { config, access };
+    };
+    const signInFrom = async (connection: string, user: string, settings = {}) => {
+      const { config, access } = setUp(settings);
       const headers = { authorization: formatBasicCredentials({ user, password }) };
       return access.signIn(
         { headers, certificateSubject: undefined },
@@ -157,6 +162,12 @@ describe('passwords', () => {
 
     it('of ordinary users fail with a retriable error', async () => {
       await expect(signInFrom('127.0.0.1:1', 'anna')).rejects.toMatchObject({ retriable: true });
+    });
+
+    it.each(['anna', 'root'])('are not hashed in vain by the SCRAM client of %s', async (user) => {
+      const { logins } = setUp().access;
+      const challenge = logins && firstSaslStep('SCRAM-SHA-256', logins, '127.0.0.1');
+      await expect(challenge?.(`n,,n=${user},r=nonce`)).rejects.toMatchObject({ retriable: true });
     });
   });
 });
