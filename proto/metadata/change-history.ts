@@ -14,7 +14,7 @@ interface EncodedChange {
 }
 
 /** The estimated memory overhead of one buffered change. */
-const overheadBytes = 128;
+const overheadBytes = 320;
 
 export class ChangeHistory {
   readonly #maxBytes: number;

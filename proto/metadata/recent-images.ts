@@ -15,8 +15,8 @@ interface Entry {
   readonly bytes: number;
 }
 
-/** The estimated size of the map nodes that each change copies. */
-const overheadBytes = 4096;
+/** The map nodes that each change copies. They take about 16 KB with 10,000 topics. */
+const overheadBytes = 24 * 1024;
 /** Decoded records take 3.5 to 5 times their encoded size. */
 const decodedFactor = 4;
 
