@@ -11,6 +11,7 @@ import {
   queuesTopic,
   transactionsTopic,
 } from '../../proto/metadata/topic-name.ts';
+import { limits } from '../../proto/model/limits.ts';
 import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';
 import { ProcessCluster, type ProcessNode } from '../support/process-cluster.ts';
 import { parseToolOptions } from '../support/tool-options.ts';
@@ -19,7 +20,7 @@ import { Traffic } from './traffic.ts';
 import { type Gauge, judgeTrend } from './trends.ts';
 
 const usage = `Runs mixed traffic over TLS on three nodes with default settings, while clients, groups, queues
-and topics come and go. Node 3 is restarted twelve times, and the others never. Needs Linux.
+and topics come and go. Node 3 is stopped and killed twelve times each, and the others never. Needs Linux.
 
   npm run endurance                   one hour
   npm run endurance -- --minutes 10   a shorter run, in which not everything can level off
@@ -33,8 +34,8 @@ const { values } = parseToolOptions(usage, {
 const minutes = Number(values.minutes);
 if (!(minutes > 0)) throw new Error(`--minutes ${values.minutes}: expected a number above 0`);
 
-const restartCount = 12;
-const samplesPerRestart = 20;
+const restartCount = 24;
+const samplesPerRestart = 10;
 const MB = 1e6;
 
 const gauges = {
@@ -44,7 +45,9 @@ const gauges = {
   'closed segments of internal topics (MB)': { by: 'lowest', noise: 2 },
   'metadata stores (MB)': { by: 'lowest', noise: 4 },
   files: { by: 'median', noise: 50 },
-  'CPU time of a restart (s)': { by: 'median', noise: 1 },
+  // On a shared machine, the CPU time of the same work varies by a factor of almost two.
+  'CPU time of a start after SIGTERM (s)': { by: 'lowest', noise: 1 },
+  'CPU time of a start after SIGKILL (s)': { by: 'lowest', noise: 2 },
 } as const satisfies Record<string, Gauge>;
 
 const series = new Map<string, { readonly gauge: Gauge; readonly samples: number[] }>();
@@ -122,10 +125,26 @@ async function restart(node: ProcessNode, signal: 'SIGKILL' | 'SIGTERM'): Promis
   await node.ready(180_000);
   const seconds = formatFigure((performance.now() - startMs) / 1_000);
   console.log(`node ${node.id} was ready ${seconds} s after its start that followed ${signal}`);
-  record(node, 'CPU time of a restart (s)', await node.metric('process_cpu_seconds_total'));
+  const cpuSeconds = await node.metric('process_cpu_seconds_total');
+  record(node, `CPU time of a start after ${signal} (s)`, cpuSeconds);
+}
+
+/**
+ * The controller remembers its latest requests and log entries, and loads them when it starts.
+ * The traffic alone would take hours to reach those limits, and would show growth until then.
+ */
+async function fillControllerHistory({ admin }: Client): Promise<void> {
+  const name = 'settings';
+  await admin.createTopic({ name, partitions: 1 });
+  let remaining = 5 * limits.maxRememberedRequests;
+  const alter = async (): Promise<void> => {
+    while (remaining-- > 0) await admin.alterTopic(name, { 'retention.ms': 60_000 + remaining });
+  };
+  await Promise.all(Array.from({ length: 32 }, alter));
 }
 
 async function run(cluster: ProcessCluster, client: Client): Promise<string[]> {
+  await fillControllerHistory(client);
   const traffic = new Traffic(client, cluster.brokers);
   await traffic.start();
   const internalIds = await listInternalIds(client);
