@@ -10,6 +10,11 @@ const records = sampleRecords();
 /** kafkajs writes epoch 0 and sequence 0 with producer ID -1. */
 const peerSeal = { producerId: -1, producerEpoch: 0, baseSequence: 0 };
 
+function encodeCompressed(name: (typeof compressionNames)[number]): Buffer {
+  const codec = findCodec(compressionId(name));
+  return encode(records, codec === undefined ? peerSeal : { ...peerSeal, codec });
+}
+
 beforeAll(async () => {
   for (const name of compressionNames) await loadCompression(name);
 });
@@ -28,21 +33,19 @@ describe('uncompressed batch interoperability', () => {
   });
 });
 
-describe.each(['gzip', 'snappy', 'lz4', 'zstd'] as const)('%s batch interoperability', (name) => {
-  const ours = (): Buffer => {
-    const codec = findCodec(compressionId(name));
-    return encode(records, codec === undefined ? peerSeal : { ...peerSeal, codec });
-  };
+describe('compressed batch interoperability', () => {
+  it.each(['gzip', 'snappy', 'lz4', 'zstd'] as const)(
+    'sets the codec attribute, shrinks the batch and round-trips with %s',
+    (name) => {
+      const bytes = encodeCompressed(name);
+      expect(bytes.readInt16BE(layout.attributes)).toBe(compressionId(name));
+      expect(bytes.length).toBeLessThan(encode(records).length);
+      expect(decode(bytes)).toEqual(records);
+    },
+  );
 
-  it('sets the codec attribute, shrinks the batch and round-trips', () => {
-    const bytes = ours();
-    expect(bytes.readInt16BE(layout.attributes)).toBe(compressionId(name));
-    expect(bytes.length).toBeLessThan(encode(records).length);
-    expect(decode(bytes)).toEqual(records);
-  });
-
-  it.runIf(name === 'gzip')('works in both directions with kafkajs', async () => {
-    expect((await decodeWithKafkajs(kafkajs, ours())).records).toEqual(records);
+  it('works in both directions with kafkajs, which only ships gzip', async () => {
+    expect((await decodeWithKafkajs(kafkajs, encodeCompressed('gzip'))).records).toEqual(records);
     expect(decode(await encodeWithKafkajs(kafkajs, records, 1))).toEqual(records);
   });
 });
