@@ -26,12 +26,12 @@ describe('simulation check for overdue or unbounded work', () => {
     expect(() => bounds.checkNow()).toThrow('after its deadline Infinity');
   });
 
-  it('gives a resumed node a grace period', () => {
+  it('gives a resumed node a grace period, even if no periodic check fell in the pause', () => {
     const node = nodeAt(0, 500);
     const bounds = new BoundsChecker({ pendingCount: 10 }, [node]);
     bounds.checkNow();
     node.state = 'paused';
-    bounds.checkNow();
+    bounds.check();
     Object.assign(node, { state: 'up', now: 9_000 });
     bounds.checkNow();
     node.now = 10_500;

@@ -53,6 +53,8 @@ export class BoundsChecker implements Checker {
   }
 
   check(): void {
+    // A whole pause can fall between two periodic checks.
+    for (const node of this.#nodes) if (node.state !== 'up') this.#upSince.delete(node.id);
     if (++this.#events % eventsPerCheck === 0) this.checkNow();
   }
 
@@ -60,10 +62,7 @@ export class BoundsChecker implements Checker {
     const { pendingCount } = this.#schedule;
     if (pendingCount > maxScheduledEvents)
       throw new Violation(this.name, `${pendingCount} events are scheduled`);
-    for (const node of this.#nodes) {
-      if (node.state === 'up') this.#checkNode(node);
-      else this.#upSince.delete(node.id);
-    }
+    for (const node of this.#nodes) if (node.state === 'up') this.#checkNode(node);
   }
 
   #checkNode(node: WaitingNode): void {
