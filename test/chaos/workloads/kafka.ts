@@ -24,6 +24,8 @@ const topic = 'kafka';
 const partitions = 3;
 /** Each group is named after its protocol. */
 const groups = ['classic', 'consumer'];
+/** Gives KIP-848 members the session timeout that the classic ones request. */
+const groupSettings = { 'consumer.session.timeout.ms': 6000 };
 
 export async function startKafkaWorkload({
   cluster,
@@ -31,6 +33,8 @@ export async function startKafkaWorkload({
 }: WorkloadContext): Promise<RunningWorkload> {
   const python = await installPython(packagePath('docs/examples/kafka/python/requirements.txt'));
   await createWorkloadTopic(client, topic, partitions);
+  // librdkafka does not retry leaving a group, so a fault can idle its partitions for a whole session.
+  await client.groups.alter(`${topic}-consumer`, groupSettings);
   const program = packagePath('test/chaos/workloads/kafka-clients.py');
   const child = spawn(
     python,
@@ -67,7 +71,7 @@ export async function startKafkaWorkload({
   });
   for (const group of copiers) {
     await createWorkloadTopic(client, group.target, partitions);
-    await client.groups.alter(group.target, { 'consumer.session.timeout.ms': 6000 });
+    await client.groups.alter(group.target, groupSettings);
     group.start();
   }
   violations.push(...(await settle('the clients to start', () => progress.hasStarted)));
