@@ -10,6 +10,7 @@ import sys
 import threading
 import time
 import traceback
+from concurrent.futures import ThreadPoolExecutor
 
 from confluent_kafka import Consumer, KafkaException, Producer
 
@@ -43,6 +44,15 @@ def describe(message):
     }
 
 
+def low_priority_producer(settings):
+    """An idempotent librdkafka producer spins while records queue behind an unanswered request.
+
+    That would starve the nodes. Its threads inherit the priority of the thread that creates it.
+    """
+    with ThreadPoolExecutor(1, initializer=os.nice, initargs=(15,)) as thread:
+        return thread.submit(Producer, settings).result()
+
+
 def produce():
     def on_delivery(error, message):
         if error:
@@ -53,7 +63,7 @@ def produce():
         connections = json.loads(text)["brokers"].values()
         emit("statistics", timeouts=sum(each["req_timeouts"] for each in connections))
 
-    producer = Producer({
+    producer = low_priority_producer({
         **common,
         "enable.idempotence": True,
         # Retries never give up, so every record has to arrive.
