@@ -27,7 +27,7 @@ async function setUp() {
 }
 
 describe('client logging', () => {
-  it('logs rebalances, and no warnings while healthy or idle', async () => {
+  it('logs rebalances, and no warnings while healthy or idle', { tags: 'slow' }, async () => {
     const { time, hw, run, lines } = await setUp();
     void hw.consumer({ group: 'g', topics: ['orders'] }).run(() => undefined);
     await run(hw.producer().send({ topic: 'orders', value: 'v' }));

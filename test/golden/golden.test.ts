@@ -29,10 +29,13 @@ describe.each(supportedLevels)('golden data of feature level %i', (level) => {
     });
   });
 
-  it('resumes a queue with every job in its stored state', async () =>
-    withRecoveredNode((await loadCapture(level, 'queue-node')).files, expectQueueState));
+  it('resumes a queue with every job in its stored state', { tags: 'slow' }, async () =>
+    withRecoveredNode((await loadCapture(level, 'queue-node')).files, expectQueueState),
+  );
 
-  it('starts a node that was shut down after an abort, a compaction and a snapshot', async () => {
+  it('starts a node that was shut down after an abort, a compaction and a snapshot', {
+    tags: 'slow',
+  }, async () => {
     const { files } = await loadCapture(level, 'stopped-node');
     expect(Object.keys(files)).toContain('clean-stop');
     await withRecoveredNode(files, expectStoppedState, expectStoppedRows);

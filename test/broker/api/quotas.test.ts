@@ -70,6 +70,7 @@ describe('a rate quota', () => {
     ['fetch', 'kafka', 'grpc'],
   ] as const)(
     'on %s that was used up over %s delays only that principal over %s, until it is lifted',
+    { tags: 'slow' },
     async (kind, first, second) => {
       const user = `${kind}-${first}`;
       const { users, quotas } = node.root.admin;

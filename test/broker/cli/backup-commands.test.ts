@@ -168,49 +168,53 @@ describe('cluster restore', () => {
   it.each([
     ['copy', ''],
     ['take over', '--take-over --force'],
-  ])('can %s a lost cluster, after a dry run that changes nothing', async (action, flag) => {
-    const bucket = await copyOfBucket(`whole-${flag.length}`);
-    await using cluster = await open(flag === '' ? join(root, 'clone') : bucket);
-    const { hw, run } = cluster;
-    const { output } = await run(`cluster restore --from file://${bucket} --dry-run ${flag}`);
-    expect(output).toMatch(new RegExp(`orders +0 +${action} +1 +1 +7 `));
-    expect(output).toContain('Warning: the records of "local"');
-    expect(await hw.admin.listTopics()).toEqual([]);
+  ])(
+    'can %s a lost cluster, after a dry run that changes nothing',
+    { tags: 'slow' },
+    async (action, flag) => {
+      const bucket = await copyOfBucket(`whole-${flag.length}`);
+      await using cluster = await open(flag === '' ? join(root, 'clone') : bucket);
+      const { hw, run } = cluster;
+      const { output } = await run(`cluster restore --from file://${bucket} --dry-run ${flag}`);
+      expect(output).toMatch(new RegExp(`orders +0 +${action} +1 +1 +7 `));
+      expect(output).toContain('Warning: the records of "local"');
+      expect(await hw.admin.listTopics()).toEqual([]);
 
-    const restore = `cluster restore --from file://${bucket} ${flag}`;
-    expect((await run(restore)).output).toContain('The restore is complete.');
-    expect(await committed(hw)).toEqual(['local 0', 'orders 4']);
-    expect(await hw.admin.listQueues()).toMatchObject([{ name: 'mail' }]);
-    expect(await hw.admin.users.list()).toMatchObject([{ name: 'shop' }]);
-    expect(await hw.admin.quotas.list()).toMatchObject([{ connections: 5 }]);
-    const owned = (await run('quota usage')).output.match(
-      /(?<=User:shop +)(groups|queues|settings)/g,
-    );
-    expect(owned?.sort()).toEqual(['groups', 'queues', 'settings']);
-    expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'orders' }]);
-    expect((await run('topic describe local')).output).toContain('123456789');
-    expect((await run('topic describe orders')).output).toMatch(
-      /retention.ms +2592000000 +cluster/,
-    );
-    // The first producers of both clusters would have the same IDs and sequences.
-    for (const topic of ['orders', 'prices']) {
-      await hw.producer().send({ topic, key: 'new', value: 'new' });
-      expect(await readAll(hw, topic)).toEqual([...restoredRecords, '7 new']);
-    }
-    // Repeating it changes nothing.
-    const again = restore.includes('--take-over') ? /has already taken/ : /orders .* done/;
-    expect((await run(restore)).output).toMatch(again);
-    await run('backup now');
-    expect(await run('cluster health')).toMatchObject({
-      code: 0,
-      output: expect.stringContaining('The newest recovery point is') as unknown,
-    });
-    await until(
-      () => run('topic describe orders'),
-      (result) => result.output.includes('REMOTE-BYTES'),
-      'the remote size is shown',
-    );
-  });
+      const restore = `cluster restore --from file://${bucket} ${flag}`;
+      expect((await run(restore)).output).toContain('The restore is complete.');
+      expect(await committed(hw)).toEqual(['local 0', 'orders 4']);
+      expect(await hw.admin.listQueues()).toMatchObject([{ name: 'mail' }]);
+      expect(await hw.admin.users.list()).toMatchObject([{ name: 'shop' }]);
+      expect(await hw.admin.quotas.list()).toMatchObject([{ connections: 5 }]);
+      const owned = (await run('quota usage')).output.match(
+        /(?<=User:shop +)(groups|queues|settings)/g,
+      );
+      expect(owned?.sort()).toEqual(['groups', 'queues', 'settings']);
+      expect(await hw.admin.acls.list()).toMatchObject([{ resourceName: 'orders' }]);
+      expect((await run('topic describe local')).output).toContain('123456789');
+      expect((await run('topic describe orders')).output).toMatch(
+        /retention.ms +2592000000 +cluster/,
+      );
+      // The first producers of both clusters would have the same IDs and sequences.
+      for (const topic of ['orders', 'prices']) {
+        await hw.producer().send({ topic, key: 'new', value: 'new' });
+        expect(await readAll(hw, topic)).toEqual([...restoredRecords, '7 new']);
+      }
+      // Repeating it changes nothing.
+      const again = restore.includes('--take-over') ? /has already taken/ : /orders .* done/;
+      expect((await run(restore)).output).toMatch(again);
+      await run('backup now');
+      expect(await run('cluster health')).toMatchObject({
+        code: 0,
+        output: expect.stringContaining('The newest recovery point is') as unknown,
+      });
+      await until(
+        () => run('topic describe orders'),
+        (result) => result.output.includes('REMOTE-BYTES'),
+        'the remote size is shown',
+      );
+    },
+  );
 });
 
 it("a restore changes neither its topics' inherited settings nor those of existing topics", {

@@ -33,7 +33,7 @@ async function recover(...args: readonly string[]) {
 }
 
 describe('highwater cluster recover', () => {
-  it('leaves a working node when run twice', async () => {
+  it('leaves a working node when run twice', { tags: 'slow' }, async () => {
     expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
     expect(await recover('--accept-loss')).toEqual({ code: 0, err: '' });
     await serveAndStop();

@@ -51,6 +51,7 @@ describe('file I/O thread pool', () => {
   // Counting threads needs /proc.
   it.runIf(process.platform === 'linux')(
     'has eight threads unless UV_THREADPOOL_SIZE is set',
+    { tags: 'slow' },
     async () => {
       const [byDefault, withOne] = await Promise.all([countThreads(undefined), countThreads('1')]);
       expect(byDefault - withOne).toBe(7);

@@ -13,7 +13,7 @@ describe('V8 flags', () => {
     ['are changed by default', 'main/v8-tuning', tuneAll, '', true],
     ['are left alone with HIGHWATER_V8_TUNING=off', 'main/v8-tuning', tuneAll, 'off', false],
     ['are left alone by an in-process cluster', 'testing/cluster', runCluster, '', false],
-  ])('%s', async (_, module, code, setting, isChanged) => {
+  ])('%s', { tags: 'slow' }, async (_, module, code, setting, isChanged) => {
     // The tag is a hash of V8's version and flags.
     const script = `
       import { cachedDataVersionTag } from 'node:v8';

@@ -71,6 +71,7 @@ describe('the default brokers of the CLI', () => {
 
   it.each([{ HIGHWATER_TOKEN: 'secret' }, { HIGHWATER_USER: 'bob', HIGHWATER_PASSWORD: 'secret' }])(
     'tries only port 9092 with the credentials %o',
+    { tags: 'slow' },
     async (environment) => {
       const { tried } = await listTopics(
         [refusing, await listen(denying()), refusing],

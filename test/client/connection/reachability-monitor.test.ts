@@ -36,18 +36,22 @@ describe('client warnings about unreachable brokers', () => {
   it.each([
     ['does not respond', (node: number) => cluster.hang(node)],
     ['refuses connections', (node: number) => cluster.network.crash(`b${node}`, true)],
-  ])('are emitted once per broker when a reader needs a broker that %s', async (_, disconnect) => {
-    disconnect(2);
-    follow();
-    await cluster.time.advance(120_000);
-    expect(warned).toEqual([warningFor(2)]);
-    expect(hw.outage).toBeUndefined();
-    cluster.elect(topic, 0, 1);
-    disconnect(3);
-    follow(3);
-    await cluster.time.advance(120_000);
-    expect(warned).toEqual([warningFor(2), warningFor(3)]);
-  });
+  ])(
+    'are emitted once per broker when a reader needs a broker that %s',
+    { tags: 'slow' },
+    async (_, disconnect) => {
+      disconnect(2);
+      follow();
+      await cluster.time.advance(120_000);
+      expect(warned).toEqual([warningFor(2)]);
+      expect(hw.outage).toBeUndefined();
+      cluster.elect(topic, 0, 1);
+      disconnect(3);
+      follow(3);
+      await cluster.time.advance(120_000);
+      expect(warned).toEqual([warningFor(2), warningFor(3)]);
+    },
+  );
 
   it('are repeated if a broker recovers and becomes unreachable again', async () => {
     follow();

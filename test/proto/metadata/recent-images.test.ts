@@ -46,7 +46,9 @@ describe('cache of recent metadata images', () => {
     expect(recent.at(revision(1_001))).toBeDefined();
   });
 
-  it('retains no more heap than its limit when small changes touch large maps', () => {
+  it('retains no more heap than its limit when small changes touch large maps', {
+    tags: 'slow',
+  }, () => {
     const first = limits.maxRememberedRequests;
     let latest = clusterOf(1, 2, 3);
     for (let n = 0; n < first; n += 500)

@@ -208,6 +208,7 @@ describe('a recovery point', () => {
 describe('the last records reach the bucket', () => {
   it.each([[[combined]], [[combined, combined, combined]]] as const)(
     'when %j stop cleanly during writes',
+    { tags: 'slow' },
     (roles) =>
       BackupScene.play(
         async (scene) => {

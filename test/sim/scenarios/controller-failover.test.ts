@@ -110,19 +110,30 @@ describe('voters too slow for the initial election timeout', () => {
 describe('a standby controller with a slow disk', () => {
   const flushMs = 400;
 
-  it.each([1, 2])('does not delay a partition failover (standby %i)', async (slow) => {
-    const roles = ['controller', 'controller', 'controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await startCluster(roles, 3_000);
-    const { time } = world;
-    await time.complete(client.admin.transferController(3), 10_000);
-    await time.advance(500);
-    await time.complete(client.admin.createTopic({ name: 't', assignment: [[4, 5, 6]] }), 10_000);
-    const producer = client.producer();
-    await time.complete(producer.send({ topic: 't' }), 10_000);
-    cluster.node(slow)?.slowDown(flushMs);
-    cluster.node(4)?.kill();
-    expect(await time.complete(producer.send({ topic: 't' }), flushMs)).toMatchObject({
-      offset: 1n,
-    });
-  });
+  it.each([1, 2])(
+    'does not delay a partition failover (standby %i)',
+    { tags: 'slow' },
+    async (slow) => {
+      const roles = [
+        'controller',
+        'controller',
+        'controller',
+        'broker',
+        'broker',
+        'broker',
+      ] as const;
+      const { world, cluster, client } = await startCluster(roles, 3_000);
+      const { time } = world;
+      await time.complete(client.admin.transferController(3), 10_000);
+      await time.advance(500);
+      await time.complete(client.admin.createTopic({ name: 't', assignment: [[4, 5, 6]] }), 10_000);
+      const producer = client.producer();
+      await time.complete(producer.send({ topic: 't' }), 10_000);
+      cluster.node(slow)?.slowDown(flushMs);
+      cluster.node(4)?.kill();
+      expect(await time.complete(producer.send({ topic: 't' }), flushMs)).toMatchObject({
+        offset: 1n,
+      });
+    },
+  );
 });

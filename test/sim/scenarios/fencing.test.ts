@@ -58,6 +58,7 @@ describe('a session timeout longer than the link idle timeout', () => {
     ['from', broker, controller],
   ])(
     'fences a broker only after traffic %s it is blocked for the whole session timeout',
+    { tags: 'slow' },
     async (_, from, to) => {
       const { world, cluster } = createCluster(['controller', 'broker'], {
         sessionMs: 10_000,

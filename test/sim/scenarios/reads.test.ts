@@ -147,7 +147,7 @@ describe('timestamp lookups that outlast one request on a slow disk', () => {
   it.each([
     ['a bounded reader', (client: Client) => client.reader({ ...from, follow: false })],
     ['a tailing reader', (client: Client) => client.reader(from)],
-  ])('%s retries rejected lookups', async (_, open) => {
+  ])('%s retries rejected lookups', { tags: 'slow' }, async (_, open) => {
     const { client, run } = await setUp();
     const read = async () => {
       const seen = new Set<number>();

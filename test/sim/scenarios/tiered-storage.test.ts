@@ -177,7 +177,7 @@ describe('reads of a tiered topic', () => {
     ]);
   });
 
-  it('download many small objects at once, with one request each', async () => {
+  it('download many small objects at once, with one request each', { tags: 'slow' }, async () => {
     const { world, cluster, upload, read } = await start([2], tiered, 20);
     const values = Array.from({ length: 30 }, (_, index) => String(index));
     await upload(...values);

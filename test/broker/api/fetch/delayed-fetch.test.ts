@@ -134,6 +134,7 @@ type Node = Awaited<ReturnType<typeof serveFetch>>;
 describe('DelayedFetch', () => {
   it.each([1, 2, 3, 10])(
     'respects its size limits and minBytes for random requests (seed %i)',
+    { tags: 'slow' },
     async (seed) => {
       const random = new SeededRandom(seed);
       const logs: Log[] = [];

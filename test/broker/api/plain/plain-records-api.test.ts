@@ -149,6 +149,7 @@ describe('forwarding plain records', () => {
     ['broker', false],
   ])(
     'charges the client and not the forwarding broker (a quota for %s applies: %s)',
+    { tags: 'slow' },
     async (user, isDelayed) => {
       const { time, client, run, via } = await setUp();
       await run(

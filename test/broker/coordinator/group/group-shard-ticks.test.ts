@@ -55,7 +55,9 @@ describe('the work of a group coordinator in one tick', () => {
     expect(rebalanced()).toBe(600);
   });
 
-  it('expires members over several ticks, and spares one that is heard from meanwhile', async () => {
+  it('expires members over several ticks, and spares one that is heard from meanwhile', {
+    tags: 'slow',
+  }, async () => {
     const { shard, time, members, runFor } = await shardWithGroups(300);
     await runFor(9_600);
     await time.advance(400);

@@ -110,6 +110,7 @@ describe('a coordinator that keeps moving', () => {
     ['native', 30_000],
   ] as const)(
     'removes a dead %s member but not a live one, with a move every %i ms',
+    { tags: 'slow' },
     async (kind, tenureMs) => {
       await expect(runFailovers(kind, tenureMs)).resolves.toBeUndefined();
     },

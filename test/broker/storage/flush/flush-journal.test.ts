@@ -84,15 +84,19 @@ async function aboutToRoll() {
 }
 
 describe('write-ahead journal with many busy logs', () => {
-  it.each(seeds)('stores every accepted batch under memory pressure (seed %i)', async (seed) => {
-    const world = await appendRandomly(seed);
-    const lagging = Array.from({ length: logCount }, (_, partition) => world.log(partition))
-      .filter((log) => log.storedEnd < log.logEndOffset)
-      .map((log) => ({ storedEnd: log.storedEnd, logEndOffset: log.logEndOffset }));
-    expect(lagging).toEqual([]);
-    expect(world.usesJournal).toBe(true);
-    expect(world.fatal).toBeUndefined();
-  });
+  it.each(seeds)(
+    'stores every accepted batch under memory pressure (seed %i)',
+    { tags: 'slow' },
+    async (seed) => {
+      const world = await appendRandomly(seed);
+      const lagging = Array.from({ length: logCount }, (_, partition) => world.log(partition))
+        .filter((log) => log.storedEnd < log.logEndOffset)
+        .map((log) => ({ storedEnd: log.storedEnd, logEndOffset: log.logEndOffset }));
+      expect(lagging).toEqual([]);
+      expect(world.usesJournal).toBe(true);
+      expect(world.fatal).toBeUndefined();
+    },
+  );
 
   it('journals each batch only once when its segment write is deferred', async () => {
     const world = new LogWorld();

@@ -138,6 +138,7 @@ describe('replica balancing plan', () => {
 
   it.each([1, 2, 3])(
     'balances preferred leaders to within one at replication factor %i',
+    { tags: 'slow' },
     (factor) => {
       fc.assert(
         fc.property(layouts(oneRack, factor), (spec) => {

@@ -125,7 +125,9 @@ describe('highwater topic', () => {
     expect(code).toBe(0);
   });
 
-  it('alter reports that the settings were changed when adding partitions fails', async () => {
+  it('alter reports that the settings were changed when adding partitions fails', {
+    tags: 'slow',
+  }, async () => {
     await using real = await startCluster({ nodes: 1 });
     await using client = await connect({ brokers: real.brokers });
     await client.admin.createTopic({ name: 'orders', partitions: 3 });

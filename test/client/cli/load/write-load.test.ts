@@ -49,7 +49,9 @@ describe.each([
     expect((await read(501)).tally).toEqual(tally);
   });
 
-  it('times each record at a fixed rate on both ends, except those of the lead-in', async () => {
+  it('times each record at a fixed rate on both ends, except those of the lead-in', {
+    tags: 'slow',
+  }, async () => {
     const { writer, read } = await open();
     const load = { kind: 'fixed-rate', count: 100, recordsPerSecond: 1_000, leadInMs: 0 } as const;
     const timed = await writer.write(load);

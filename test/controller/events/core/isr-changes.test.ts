@@ -40,7 +40,9 @@ describe('ISR changes in the event journal', () => {
     });
   });
 
-  it("form an unbroken chain from a partition's first ISR to its last, whatever happens", () => {
+  it("form an unbroken chain from a partition's first ISR to its last, whatever happens", {
+    tags: 'slow',
+  }, () => {
     const reasons = new Set<string>();
     fc.assert(
       fc.property(fc.array(draws, { minLength: 30, maxLength: 80, size: 'max' }), (history) => {

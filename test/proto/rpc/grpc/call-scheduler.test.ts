@@ -218,7 +218,7 @@ describe('gRPC call scheduler', () => {
   it.each([
     ['request', echo],
     ['message', chat],
-  ])('frees a %s that is cancelled while queued', async (_, { path }) => {
+  ])('frees a %s that is cancelled while queued', { tags: 'slow' }, async (_, { path }) => {
     const work = new SlowWork();
     // With `soon` disabled, the tick of the slow call never ends.
     fixture = new GrpcFixture({ clock: { ...work.clock, soon() {} } });

@@ -12,6 +12,7 @@ describe('GrpcConnector DNS refresh', () => {
   });
 
   it('reconnects within seconds when a host name resolves to a new address', {
+    tags: 'slow',
     timeout: 15_000,
   }, async () => {
     fixture = new GrpcFixture();

@@ -383,7 +383,7 @@ describe('GrpcServer keepalive', () => {
 });
 
 describe('GrpcServer.stop', () => {
-  it('destroys the socket of a client that never closes its side', async () => {
+  it('destroys the socket of a client that never closes its side', { tags: 'slow' }, async () => {
     const { server } = new GrpcFixture();
     const port = await server.listen('127.0.0.1', 0);
     const accepted: Socket[] = [];

@@ -59,7 +59,7 @@ describe('AlterPartitionReassignments', () => {
   it.each([
     [leaderRateSetting, '1'],
     [followerRateSetting, '3'],
-  ])('is held back by %s until that is removed', async (name, resourceName) => {
+  ])('is held back by %s until that is removed', { tags: 'slow' }, async (name, resourceName) => {
     const throttle = (configOperation: number) =>
       admin.send(incrementalAlterConfigsApi, {
         resources: [

@@ -38,7 +38,9 @@ import {
 } from '../../decision-world.ts';
 
 describe('partition election', () => {
-  it('elects at most 1,000 leaders in one change, and the rest without waiting', () => {
+  it('elects at most 1,000 leaders in one change, and the rest without waiting', {
+    tags: 'slow',
+  }, () => {
     const world = new DecisionWorld([1]);
     world.createTopic('orders', { partitions: 2_100 });
     world.heartbeat(1, { diskFailing: true });

@@ -195,6 +195,7 @@ describe('placement of second replicas', () => {
 
   it.each(Object.entries(shapes))(
     'spreads the leaderships of a failed broker as widely as racks allow: %s',
+    { tags: 'slow' },
     (_, sizesOf) => {
       fc.assert(
         fc.property(

@@ -21,9 +21,7 @@ describe('ProcessNode', () => {
     }
   });
 
-  it('is not fooled by another server that responds on its HTTP port', {
-    tags: 'slow',
-  }, async () => {
+  it('is not fooled by another server that responds on its HTTP port', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
     const other = createServer((_request, response) => response.end('ready'));
     await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));

@@ -44,16 +44,14 @@ async function originalAndCopy(sessionMs: number) {
 }
 
 describe('two processes with the same broker ID', () => {
-  it('the second process is rejected while the first is alive', { tags: 'slow' }, async () => {
+  it('the second process is rejected while the first is alive', async () => {
     const { original, startCopy } = await originalAndCopy(60_000);
     const reason = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
     await readinessOf(await startCopy()).toEqual([expect.stringContaining(reason)]);
     expect(original.node.broker?.readiness()).toEqual([]);
   });
 
-  it('the second process replaces a hung first one, which fails when it resumes', {
-    tags: 'slow',
-  }, async () => {
+  it('the second process replaces a hung first one, which fails when it resumes', async () => {
     const { original, startCopy } = await originalAndCopy(500);
     original.faults.pause();
     const copy = await startCopy();
