@@ -2,14 +2,14 @@
 
 const product = '^(proto|broker|controller|client)/';
 /** The folders that wire broker, controller and client together. */
-const compositionRoots = '^broker/(cli|demo|bench|mirror|testing|main)/';
+const compositionRoots = '^broker/(tools|testing|main)/';
 /** The web console's backend, which reaches its own cluster through a client that it is given. */
 const consoleBackend = '^broker/(console/|listeners/http/console-routes)';
 
 /** The folders of broker/. Each may import only those in later rows. */
 const brokerOrder = [
-  ['cli'],
-  ['demo', 'bench', 'mirror'],
+  ['tools/cli'],
+  ['tools/demo', 'tools/bench', 'tools/mirror'],
   ['testing'],
   ['main'],
   ['listeners'],
@@ -185,7 +185,7 @@ const libraries = [
     'declared-dependencies-only',
     'Shipped code may import only runtime, optional and peer dependencies.',
     // The web console's libraries are bundled into it.
-    { path: product, pathNot: ['^client/console/', '^proto/codegen/', '^broker/cli/build/'] },
+    { path: product, pathNot: ['^client/console/', '^proto/codegen/', '^broker/tools/cli/build/'] },
     {
       dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'],
       dependencyTypesNot: ['npm-peer'],

@@ -4,8 +4,8 @@
  * `highwater bench --json` becomes the README's chart.
  */
 import { readFile, writeFile } from 'node:fs/promises';
-import { chartRows, latencyChart, throughputChart } from '../broker/bench/charts.ts';
-import type { BenchResult } from '../broker/bench/result.ts';
+import { chartRows, latencyChart, throughputChart } from '../broker/tools/bench/charts.ts';
+import type { BenchResult } from '../broker/tools/bench/result.ts';
 import { compareBench } from './compare/bench.ts';
 import { type BenchReport, drawReport, markdownTable } from './harness/report.ts';
 import { sustainedBench } from './sustained/bench.ts';

@@ -3,7 +3,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeDisk, describeMachine, type MachineFacts } from '../../broker/bench/machine.ts';
+import {
+  describeDisk,
+  describeMachine,
+  type MachineFacts,
+} from '../../broker/tools/bench/machine.ts';
 
 export const hasProc = existsSync('/proc/self/stat');
 

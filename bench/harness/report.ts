@@ -1,6 +1,6 @@
 /** Builds a benchmark's report and renders it as a text table. */
 
-import type { MachineFacts } from '../../broker/bench/machine.ts';
+import type { MachineFacts } from '../../broker/tools/bench/machine.ts';
 import { type Chart, chartImage } from '../../client/cli/report/chart.ts';
 import { type Bench, type BenchOutcome, type Goal, isGoalMet, type Parity } from './bench.ts';
 import { hasProc } from './machine.ts';

@@ -56,7 +56,13 @@ export const mirrorBench: Bench = {
       records: Math.ceil(1_500_000 * context.scale),
     });
     const [from, to] = [kafka.brokers.join(), target.cluster.brokers.join()];
-    const mirror = [packagePath('dist/broker/cli/highwater.cjs'), 'mirror', 'run', '--from', from];
+    const mirror = [
+      packagePath('dist/broker/tools/cli/highwater.cjs'),
+      'mirror',
+      'run',
+      '--from',
+      from,
+    ];
     const file = join(target.cluster.directory, 'mm2.properties');
     let runs = 0;
     const rounds = new Rounds(context);

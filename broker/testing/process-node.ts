@@ -27,7 +27,7 @@ export interface ProcessNodeOptions {
 
 const maxLogChunks = 500;
 const pollMs = 20;
-const defaultProgram = packagePath('dist/broker/cli/highwater.cjs');
+const defaultProgram = packagePath('dist/broker/tools/cli/highwater.cjs');
 
 export class ProcessNode {
   readonly id: number;

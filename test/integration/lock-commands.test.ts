@@ -15,7 +15,7 @@ function lock(...args: string[]) {
   const env = { ...process.env, HIGHWATER_BROKERS: cluster.brokers.join(',') };
   const child = spawn(
     process.execPath,
-    [packagePath('dist/broker/cli/highwater.cjs'), 'lock', ...args],
+    [packagePath('dist/broker/tools/cli/highwater.cjs'), 'lock', ...args],
     { env },
   );
   onTestFinished(() => void child.kill('SIGKILL'));

@@ -162,7 +162,7 @@ describe('the installed package', () => {
 
   it('benchmarks a cluster of its own without /proc, and leaves only the report', async () => {
     const empty = mkdtempSync(join(deployed, 'bench-'));
-    const program = join(folder, 'node_modules/highwater/dist/broker/cli/highwater.cjs');
+    const program = join(folder, 'node_modules/highwater/dist/broker/tools/cli/highwater.cjs');
     const bench = `TMPDIR=$PWD '${process.execPath}' '${program}' bench --own-cluster --quick --acks all --report r.html`;
     const hideProc = ['--user', '--map-root-user', '--mount', 'sh', '-c'];
     // Only Linux has /proc, and not every container may hide it.

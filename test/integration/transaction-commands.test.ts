@@ -22,7 +22,7 @@ beforeAll(async () => {
 
 async function transaction(...args: string[]): Promise<string> {
   const env = { ...process.env, HIGHWATER_BROKERS: cluster.brokers.join(',') };
-  const program = packagePath('dist/broker/cli/highwater.cjs');
+  const program = packagePath('dist/broker/tools/cli/highwater.cjs');
   return (await promisify(execFile)(process.execPath, [program, 'transaction', ...args], { env }))
     .stdout;
 }

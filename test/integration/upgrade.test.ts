@@ -15,7 +15,7 @@ import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { KafkaTestClient } from '../support/kafka-client.ts';
 import { readTree } from '../support/read-tree.ts';
 
-const executable = 'dist/broker/cli/highwater.cjs';
+const executable = 'dist/broker/tools/cli/highwater.cjs';
 const currentLevel = featureLevels.maxFeatureLevel;
 const nextLevel = currentLevel + 1;
 const nextBuild = await mkdtemp(join(tmpdir(), 'highwater-next-'));

@@ -1,4 +1,4 @@
-import { commands } from '../../broker/cli/commands.ts';
+import { commands } from '../../broker/tools/cli/commands.ts';
 import { runCommandLine } from '../../client/cli/command-line.ts';
 
 /** Runs `highwater` with these space-separated arguments in this process. `output` has both streams. */

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { commands } from '../../../broker/cli/commands.ts';
+import { commands } from '../../../broker/tools/cli/commands.ts';
 import { parseArguments } from '../../../client/cli/arguments.ts';
 import { commandHelp, loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
 

@@ -47,7 +47,7 @@ function startMirror(
   brokers: string,
 ): { readonly child: ChildProcess; output: string } {
   const args = [
-    packagePath('dist/broker/cli/highwater.cjs'),
+    packagePath('dist/broker/tools/cli/highwater.cjs'),
     'mirror',
     'run',
     '-b',

@@ -1,11 +1,11 @@
 /** Mutants of the mirror and its promotion. */
 import type { Mutant } from '../patch.ts';
 
-const batches = 'broker/mirror/core/committed-batches.ts';
-const progress = 'broker/mirror/core/progress.ts';
-const topics = 'broker/mirror/core/topics.ts';
-const pair = 'broker/mirror/partition-pair.ts';
-const promotion = 'broker/mirror/promotion.ts';
+const batches = 'broker/tools/mirror/core/committed-batches.ts';
+const progress = 'broker/tools/mirror/core/progress.ts';
+const topics = 'broker/tools/mirror/core/topics.ts';
+const pair = 'broker/tools/mirror/partition-pair.ts';
+const promotion = 'broker/tools/mirror/promotion.ts';
 
 export const mirrorMutants: readonly Mutant[] = [
   {
@@ -91,7 +91,7 @@ export const mirrorMutants: readonly Mutant[] = [
     rule: 'S94',
     breaks: 'Offsets are committed while outputs have yet to be copied.',
     patches: [
-      { file: 'broker/mirror/mirror.ts', find: '(copy.end ?? -1) < end', replace: 'false' },
+      { file: 'broker/tools/mirror/mirror.ts', find: '(copy.end ?? -1) < end', replace: 'false' },
     ],
   },
   {

@@ -3,7 +3,7 @@ import { BackupBucket } from '../../../broker/backup/backup-bucket.ts';
 import { Restore, type RestoreOptions } from '../../../broker/backup/restore.ts';
 import type { PointChoice } from '../../../broker/backup/restore-source.ts';
 import { verifyBucket } from '../../../broker/backup/verify.ts';
-import { ClientRestoreTarget } from '../../../broker/cli/restore-target.ts';
+import { ClientRestoreTarget } from '../../../broker/tools/cli/restore-target.ts';
 import { type Client, openClient } from '../../../client/client.ts';
 import { Session } from '../../../client/session.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';

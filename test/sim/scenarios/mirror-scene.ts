@@ -1,8 +1,8 @@
 /** Two simulated clusters on one clock, and mirrors between them. */
 import { ok } from 'node:assert/strict';
-import { Clusters } from '../../../broker/mirror/clusters.ts';
-import { Mirror, type MirrorOptions } from '../../../broker/mirror/mirror.ts';
-import { inspect, partitionsOf } from '../../../broker/mirror/promotion.ts';
+import { Clusters } from '../../../broker/tools/mirror/clusters.ts';
+import { Mirror, type MirrorOptions } from '../../../broker/tools/mirror/mirror.ts';
+import { inspect, partitionsOf } from '../../../broker/tools/mirror/promotion.ts';
 import type { Client } from '../../../client/client.ts';
 import { KafkaClient } from '../../../client/kafka/kafka-client.ts';
 import type { TopicConfig } from '../../../proto/model/topic-config.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { forcePromotion, promote } from '../../../broker/mirror/promotion.ts';
+import { forcePromotion, promote } from '../../../broker/tools/mirror/promotion.ts';
 import { alterConfigsApi } from '../../../proto/kafka/messages/admin.ts';
 import { MirrorScene } from './mirror-scene.ts';
 import {

@@ -1,6 +1,6 @@
 /** Mirrors under faults, which the tests and the mutants share. Each throws if its rule is broken. */
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
-import { forcePromotion, promote } from '../../../broker/mirror/promotion.ts';
+import { forcePromotion, promote } from '../../../broker/tools/mirror/promotion.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

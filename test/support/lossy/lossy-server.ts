@@ -1,8 +1,8 @@
 /** `highwater server` on a lossy disk, where killing the process loses all unflushed data. */
 
-import { serve, serverCommand } from '../../../broker/cli/server-command.ts';
 import { loadConfig } from '../../../broker/main/config.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
+import { serve, serverCommand } from '../../../broker/tools/cli/server-command.ts';
 import type { Command } from '../../../client/cli/command.ts';
 import { runCommandLine } from '../../../client/cli/command-line.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';

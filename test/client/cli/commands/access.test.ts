@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { commands } from '../../../../broker/cli/commands.ts';
 import { startCluster } from '../../../../broker/testing/cluster.ts';
+import { commands } from '../../../../broker/tools/cli/commands.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { runText } from '../../support/run-command.ts';
 

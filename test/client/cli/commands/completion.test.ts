@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { describe, expect, it } from 'vitest';
-import { commands } from '../../../../broker/cli/commands.ts';
+import { commands } from '../../../../broker/tools/cli/commands.ts';
 import { loadCommand } from '../../../../client/cli/command-line.ts';
 import { completionScript } from '../../../../client/cli/commands/completion.ts';
 

@@ -1,0 +1,71 @@
+/**
+ * The last build step: bundles the CLI into a few chunks, because resolving and reading hundreds of
+ * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
+ * The library entry points stay as `tsc` emitted them, with a CommonJS copy for Jest.
+ */
+
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { build } from 'esbuild';
+import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
+import { commonJsOptions } from './commonjs.ts';
+
+const chunkDirectory = 'command';
+
+const { metafile } = await build({
+  absWorkingDir: packagePath('.'),
+  entryPoints: ['broker/tools/cli/cli.ts', 'broker/tools/cli/lesson-node.ts'],
+  outbase: '.',
+  outdir: 'dist',
+  chunkNames: `${chunkDirectory}/[name]-[hash]`,
+  bundle: true,
+  splitting: true,
+  packages: 'external',
+  platform: 'node',
+  format: 'esm',
+  target: 'node20',
+  metafile: true,
+});
+// Chunks are named by content hash, so stale ones would pile up and be packed. Remove only those,
+// since a running cluster may still load the current ones.
+for (const name of readdirSync(packagePath(`dist/${chunkDirectory}`))) {
+  const chunk = `dist/${chunkDirectory}/${name}`;
+  if (!(chunk in metafile.outputs)) rmSync(packagePath(chunk));
+}
+chmodSync(packagePath('dist/broker/tools/cli/highwater.cjs'), 0o755);
+
+// Jest cannot require an ES module. Node and bundlers can, and skip this copy through the
+// `module-sync` and `module` export conditions. Both entry points load lazily from one file, so that
+// they share classes and codec state.
+const libraries = { client: './client/index.ts', testing: './broker/testing/cluster.ts' };
+await build({
+  stdin: {
+    contents: Object.entries(libraries)
+      .map(([name, path]) => `exports.${name} = () => require('${path}');`)
+      .join('\n'),
+    resolveDir: packagePath('.'),
+  },
+  outfile: packagePath('dist/commonjs/library.cjs'),
+  packages: 'external',
+  ...commonJsOptions,
+});
+for (const name of Object.keys(libraries))
+  writeFileSync(
+    packagePath(`dist/commonjs/${name}.cjs`),
+    `module.exports = require('./library.cjs').${name}();\n`,
+  );
+
+// The web console includes its libraries, so it must carry their licences.
+const licences = ['preact', 'uplot'].map(
+  (name) => `/*! ${name}\n${readFileSync(packagePath(`node_modules/${name}/LICENSE`), 'utf8')}*/`,
+);
+await build({
+  absWorkingDir: packagePath('client/console'),
+  entryPoints: ['app.tsx', 'report.tsx', 'app.css', 'index.html', 'icon.svg'],
+  outdir: packagePath('dist/client/console'),
+  loader: { '.html': 'copy', '.svg': 'copy' },
+  banner: { js: licences.join('\n') },
+  bundle: true,
+  minify: true,
+  format: 'esm',
+  target: 'es2022',
+});

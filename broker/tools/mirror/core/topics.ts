@@ -1,0 +1,200 @@
+/** Pairs the topics of the two clusters, and decides which settings and ACLs carry over. */
+
+import { type Acl, matchesFilter } from '../../../../proto/model/acls.ts';
+import type { TopicId } from '../../../../proto/model/ids.ts';
+import { isMirrorGuard, mirrorGuards } from '../../../../proto/model/mirror.ts';
+import { isRestoring } from '../../../../proto/model/restore.ts';
+import {
+  formatSettingError,
+  normalizeSetting,
+  type SettingDefinition,
+} from '../../../../proto/model/setting.ts';
+import {
+  describeTopicSettings,
+  type TopicConfigSources,
+} from '../../../../proto/model/topic-defaults.ts';
+import {
+  acceptedTopicSettings,
+  readTopicSetting,
+  type TopicSettingName,
+  validateTopicSetting,
+} from '../../../../proto/model/topic-settings.ts';
+
+export interface SourceTopic {
+  readonly name: string;
+  /** Its value for `mirrored.from`. */
+  readonly origin: string;
+  readonly topicId: string;
+  readonly partitions: number;
+  readonly replicas: number;
+}
+
+export interface LocalTopic extends TopicConfigSources {
+  readonly name: string;
+  readonly topicId: TopicId;
+  readonly partitions: number;
+}
+
+/** A topic and its mirror. */
+export interface MirroredTopic {
+  readonly state: 'copying' | 'promoting' | 'promoted';
+  readonly name: string;
+  readonly source: SourceTopic;
+  readonly local: LocalTopic;
+  /** The source had deleted nothing when the mirror was created, so even an empty one has its place. */
+  readonly startedWhole: boolean;
+}
+
+export type TopicPair =
+  | MirroredTopic
+  | { readonly state: 'new'; readonly name: string; readonly source: SourceTopic }
+  | { readonly state: 'stopped'; readonly name: string; readonly problem: string };
+
+/** Follows the origin in `mirrored.from` if the mirror `startedWhole`. */
+export const wholeMark = '@0';
+
+export function isMirror({ config }: LocalTopic): boolean {
+  return isMirrorGuard(readTopicSetting(config, 'guard.lock'));
+}
+
+/** A local topic gets records only if it was created for this very source (S93). Sorted by name. */
+export function pairTopics(
+  sources: readonly SourceTopic[],
+  locals: readonly LocalTopic[],
+): TopicPair[] {
+  const byName = new Map(locals.map((topic) => [topic.name, topic]));
+  const names = new Set(sources.map(({ name }) => name));
+  const orphans = locals.filter((topic) => isMirror(topic) && !names.has(topic.name));
+  return [
+    ...sources.map((source) => pair(source, byName.get(source.name))),
+    ...orphans.map(({ name }) =>
+      stopped(
+        name,
+        'the source has no such topic any more. Delete the topic here, or promote it with --force',
+      ),
+    ),
+  ].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+function pair(source: SourceTopic, local: LocalTopic | undefined): TopicPair {
+  const { name, origin } = source;
+  if (local === undefined) return { state: 'new', name, source };
+  const known = readTopicSetting(local.config, 'mirrored.from');
+  const startedWhole = known === origin + wholeMark;
+  if (isRestoring({ guardLock: readTopicSetting(local.config, 'guard.lock') }))
+    return stopped(name, 'it is being restored here');
+  if (known !== origin && !startedWhole)
+    return stopped(
+      name,
+      isMirror(local)
+        ? `the source was recreated, or is another cluster: its IDs are ${origin}, but the mirror is of ${known}. Delete the topic here to copy it afresh`
+        : 'this cluster already has a topic of that name, which is never overwritten. Delete it, or leave it out with --exclude',
+    );
+  if (!isMirror(local)) return { state: 'promoted', name, source, local, startedWhole };
+  const isCopying = readTopicSetting(local.config, 'guard.lock') === mirrorGuards.copying;
+  return { state: isCopying ? 'copying' : 'promoting', name, source, local, startedWhole };
+}
+
+function stopped(name: string, reason: string): TopicPair {
+  return { state: 'stopped', name, problem: `topic "${name}" is not copied, because ${reason}` };
+}
+
+/** The effective value of a setting on the source. */
+export interface SourceSetting {
+  readonly name: string;
+  readonly value: string;
+  readonly setBy: 'topic' | 'broker' | 'default';
+}
+
+export interface SettingsPlan {
+  /** What to set on the mirror. */
+  readonly changes: ReadonlyMap<string, string>;
+  /** Settings that someone has chosen, but that do not carry over. */
+  readonly omitted: readonly string[];
+  /** Values that Highwater refuses. The topic is not mirrored until they are overridden. */
+  readonly refused: readonly string[];
+}
+
+export interface SettingsOptions {
+  readonly overrides: ReadonlyMap<string, string>;
+  /** Set for a new topic in a cluster with a bucket. Later changes of tiering are left to the operator. */
+  readonly copiesTiering: boolean;
+}
+
+/** These refer to the source's brokers, locks or history. */
+const localSettings: ReadonlySet<string> = new Set<TopicSettingName>([
+  'follower.replication.throttled.replicas',
+  'leader.replication.throttled.replicas',
+  'remote.log.copy.disable',
+  'remote.log.delete.on.disable',
+  'guard.lock',
+  'restored.from',
+  'mirrored.from',
+]);
+const tieringSettings: ReadonlySet<string> = new Set<TopicSettingName>([
+  'remote.storage.enable',
+  'local.retention.ms',
+  'local.retention.bytes',
+]);
+/** Unless someone has chosen a value on the source, this cluster's default is the better one. */
+const ownDefaults: ReadonlySet<string> = new Set<TopicSettingName>([
+  'segment.bytes',
+  'min.insync.replicas',
+]);
+const definitions = new Map<string, SettingDefinition>(
+  acceptedTopicSettings.map((setting) => [setting.name, setting]),
+);
+
+/** Copies effective values, so that a broker-wide retention is not replaced by this cluster's default. */
+export function planSettings(
+  settings: readonly SourceSetting[],
+  local: TopicConfigSources,
+  { overrides, copiesTiering }: SettingsOptions,
+): SettingsPlan {
+  const current = new Map(describeTopicSettings(local).map(({ name, value }) => [name, value]));
+  const changes = new Map(
+    [...overrides].filter(([name, value]) => local.config.get(name) !== value),
+  );
+  const [omitted, refused]: [string[], string[]] = [[], []];
+  for (const { name, value: text, setBy } of settings) {
+    const definition = definitions.get(name);
+    const isLocal = localSettings.has(name) || (tieringSettings.has(name) && !copiesTiering);
+    const isTuning =
+      setBy === 'default' && (definition?.isIgnored === true || ownDefaults.has(name));
+    if (overrides.has(name) || isTuning) continue;
+    if (definition === undefined || isLocal) {
+      if (setBy !== 'default') omitted.push(`${name}=${text}`);
+      continue;
+    }
+    const value =
+      name === 'min.insync.replicas'
+        ? String(Math.min(Number(text), local.replicas))
+        : normalizeSetting(definition, text);
+    const error = validateTopicSetting(name, value);
+    if (error !== undefined) refused.push(formatSettingError(error));
+    else if (value !== current.get(name) || (setBy === 'topic' && !local.config.has(name)))
+      changes.set(name, value);
+  }
+  return { changes, omitted, refused };
+}
+
+/**
+ * Selects the ACLs of these topics, and those of groups and transactional IDs for the same principals.
+ * Rights on the cluster stay behind, because they would make the source's operators this cluster's.
+ */
+export function selectAcls(acls: readonly Acl[], topics: readonly string[]): Acl[] {
+  const onTopics = acls.filter(
+    (acl) =>
+      acl.resourceType === 'topic' && topics.some((appliesTo) => matchesFilter(acl, { appliesTo })),
+  );
+  const principals = new Set(onTopics.map(({ principal }) => principal));
+  const isConcerned = ({ principal }: Acl): boolean =>
+    principals.has(principal) ||
+    principals.has('User:*') ||
+    (principal === 'User:*' && principals.size > 0);
+  const others = acls.filter(
+    (acl) =>
+      (acl.resourceType === 'group' || acl.resourceType === 'transactional-id') && isConcerned(acl),
+  );
+  return [...onTopics, ...others];
+}
