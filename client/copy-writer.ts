@@ -4,6 +4,7 @@ import { adminService } from '../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import type { TopicIdPartition } from '../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
+import { guardLockFor, type MirrorPhase } from '../proto/model/topic-state.ts';
 import type { ClientContext } from './client-context.ts';
 import { GroupCoordinatorClient } from './consumer/group-coordinator-client.ts';
 import { withoutEpochs } from './consumer/offset-committer.ts';
@@ -30,7 +31,7 @@ interface Limits {
 /** This many fit in one request even with the longest metadata. */
 const offsetsPerCommit = 500;
 
-/** Every call retries across leader changes. With `topicGuard`, it fails unless that is the topic's `guard.lock`. */
+/** Every call retries across leader changes. With `phase`, it fails unless the topic is a mirror in that phase. */
 export class CopyWriter {
   readonly #context: ClientContext;
   readonly #limits: Limits;
@@ -64,8 +65,9 @@ export class CopyWriter {
   async deleteRecords(
     target: NamedPartition,
     beforeOffset: Offset,
-    topicGuard?: string,
+    phase?: MirrorPhase,
   ): Promise<void> {
+    const topicGuard = phase && guardLockFor({ kind: 'mirroring', phase });
     const request = { ...target, beforeOffset, topicGuard };
     await this.#context.calls.call(adminService.deleteRecords, request, this.#limits, () =>
       this.#leaderAddress(target),
@@ -76,7 +78,7 @@ export class CopyWriter {
   async commitOffsets(
     group: string,
     copies: readonly CopiedOffset[],
-    topicGuard?: string,
+    phase?: MirrorPhase,
   ): Promise<boolean> {
     const { signal, timeoutMs } = this.#limits;
     const rest = copies.map(({ topicId, partition, offset, leaderEpoch, metadata }) => ({
@@ -86,6 +88,7 @@ export class CopyWriter {
       position: { offset, leaderEpoch },
       metadata: leaderEpoch === 0 ? withoutEpochs(metadata) : metadata,
     }));
+    const topicGuard = phase && guardLockFor({ kind: 'mirroring', phase });
     const sender = { group, memberId: '', generation: 0, owner: copies[0]?.owner, topicGuard };
     const coordinator = new GroupCoordinatorClient(this.#context, group, signal);
     try {

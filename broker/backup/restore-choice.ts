@@ -3,7 +3,7 @@
 import type { Catalog, PointEntry } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId } from '../../proto/model/ids.ts';
-import { isRestoring, parseRestoreOrigin } from '../../proto/model/restore.ts';
+import { parseRestoreOrigin } from '../../proto/model/restore.ts';
 import type { BackupBucket } from './backup-bucket.ts';
 import { holdReasons } from './core/catalog.ts';
 import type { ExistingTopic } from './restore-plan.ts';
@@ -36,8 +36,8 @@ export function unfinishedTopics(
   { topic, rename }: RestoreSubject,
 ): ExistingTopic[] {
   return topics.filter(
-    ({ name, guard, origin }) =>
-      isRestoring({ guardLock: guard }) &&
+    ({ name, state, origin }) =>
+      state.kind === 'restoring' &&
       (topic === undefined ||
         name === (rename ?? topic) ||
         (rename === undefined && parseRestoreOrigin(origin).topicId === topic)),

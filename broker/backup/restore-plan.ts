@@ -11,8 +11,9 @@ import {
 } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { readQueueSettings } from '../../proto/model/queue-settings.ts';
-import { restoreGuard, restoreOrigin } from '../../proto/model/restore.ts';
+import { restoreOrigin } from '../../proto/model/restore.ts';
 import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
+import { guardLockFor, type TopicState } from '../../proto/model/topic-state.ts';
 import type { SharePosition } from '../queue/core/share-store.ts';
 import { isClaimed } from '../tiering/core/manifest.ts';
 import { emptyArchive } from './archived-log.ts';
@@ -22,8 +23,8 @@ import type { RestoreSource, SourceShare, SourceTopic } from './restore-source.t
 export interface ExistingTopic {
   readonly topicId: TopicId;
   readonly name: string;
-  /** Its `guard.lock` and `restored.from`. */
-  readonly guard: string;
+  readonly state: TopicState;
+  /** Its `restored.from`. */
   readonly origin: string;
 }
 
@@ -123,7 +124,7 @@ function planTopic(
     options.rename === undefined && !['done', 'conflict', 'absent'].includes(action);
   const isSameLog = action === 'progress';
   const marks = encodeTopicConfig({
-    'guard.lock': restoreGuard(source.topicId),
+    'guard.lock': guardLockFor({ kind: 'restoring', sourceId: source.topicId }),
     'restored.from': origin,
   });
   return {
@@ -147,7 +148,9 @@ function chooseAction(
   { origin, takeover }: { readonly origin: string; readonly takeover: Takeover | undefined },
 ): TopicAction {
   if (existing !== undefined && existing.origin !== origin) return 'conflict';
-  if (existing !== undefined && existing.guard !== restoreGuard(source.topicId)) return 'done';
+  const isUnfinished =
+    existing?.state.kind === 'restoring' && existing.state.sourceId === source.topicId;
+  if (existing !== undefined && !isUnfinished) return 'done';
   if (existing === undefined ? takeover !== undefined : existing.topicId === source.topicId)
     return 'take over';
   return source.logs.length === 0 ? 'create' : 'copy';

@@ -19,8 +19,8 @@ import {
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
-import { isRestoring } from '../../proto/model/restore.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import { topicState } from '../../proto/model/topic-state.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import { coordinatorPartition, type MetadataSource } from '../cluster/metadata-source.ts';
@@ -93,7 +93,7 @@ export class QueueHolds {
     const topic = this.#options.metadata.image.topics.get(topicId);
     if (topic === undefined) return undefined;
     // The queues of a topic that is being restored may not exist yet.
-    const starts = isRestoring(topic.settings) ? [0] : [];
+    const starts = topicState(topic.settings.guardLock).kind === 'restoring' ? [0] : [];
     for (const { queueId } of this.#queuesOn(topic)) {
       const key = shareKey({ queueId, topicId, partition });
       starts.push(this.#progress.starts.get(key) ?? 0);

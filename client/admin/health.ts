@@ -8,7 +8,7 @@ import {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
-import { isRestoring } from '../../proto/model/restore.ts';
+import { topicState } from '../../proto/model/topic-state.ts';
 import type { ClientContext } from '../client-context.ts';
 import { validateNodeId, validateOptions, withDurations } from '../validation.ts';
 import type { RequestOptions } from './admin-calls.ts';
@@ -134,8 +134,8 @@ function describeRepair({ nodeId, replicas, state, reason }: RepairStatus): stri
 }
 
 function restoreProblems({ metadata }: ClientContext): string[] {
-  const [first, ...others] = [...metadata.view.topicsById.values()].filter(({ config }) =>
-    isRestoring({ guardLock: config.get('guard.lock') }),
+  const [first, ...others] = [...metadata.view.topicsById.values()].filter(
+    ({ config }) => topicState(config.get('guard.lock')).kind === 'restoring',
   );
   if (first === undefined) return [];
   const more = others.length === 0 ? '' : ` and ${others.length} more`;

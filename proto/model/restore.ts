@@ -1,21 +1,3 @@
-/**
- * A topic that is being restored has a reserved `guard.lock`. It keeps producers out, admits restored
- * batches, and lets an interrupted restore recognize its own work.
- */
-import type { TopicId } from './ids.ts';
-import type { TopicSettings } from './topic-settings.ts';
-
-const guardPrefix = '__restoring-';
-
-/** The `guard.lock` of a topic while the backup of topic `source` is restored into it. */
-export function restoreGuard(source: TopicId): string {
-  return guardPrefix + source;
-}
-
-export function isRestoring({ guardLock }: Partial<Pick<TopicSettings, 'guardLock'>>): boolean {
-  return guardLock?.startsWith(guardPrefix) === true;
-}
-
 /** Where a restored topic came from. */
 export interface RestoreOrigin {
   readonly topicId: string;

@@ -6,7 +6,6 @@
 import type { FlushMode } from './acks.ts';
 import { kafkaDefinitions } from './kafka-settings.ts';
 import { limits } from './limits.ts';
-import { isMirrorGuard } from './mirror.ts';
 import {
   findSetting,
   isValidSetting,
@@ -21,6 +20,7 @@ import {
   type SettingTable,
   validateSetting,
 } from './setting.ts';
+import { topicState } from './topic-state.ts';
 
 const dayMs = 86_400_000;
 const MiB = 1024 * 1024;
@@ -305,7 +305,7 @@ export interface TopicSettings {
   readonly minCompactionLagMs: number;
   /** 2^53 - 1 if there is no limit. */
   readonly maxCompactionLagMs: number;
-  /** The lock that must guard every write, if any. */
+  /** The stored `guard.lock`, if any. `topicState` says what it means. */
   readonly guardLock: string | undefined;
   readonly hasKafkaDeadLetterHeaders: boolean;
 }
@@ -357,7 +357,7 @@ export function readTopicSettings(
   const read = <Name extends TopicSettingName>(name: Name) =>
     readTopicSetting(sourceOf(name), name);
   const keepsAll = read('cleanup.policy') === '';
-  const isMirror = isMirrorGuard(read('guard.lock'));
+  const isMirror = topicState(read('guard.lock')).kind === 'mirroring';
   const limit = (name: RetentionName | `local.${RetentionName}`) =>
     keepsAll || (isMirror && !name.startsWith('local.')) || read(name) < 0 ? undefined : read(name);
   const compacts = read('cleanup.policy').includes('compact');

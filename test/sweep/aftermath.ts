@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Client } from '../../client/index.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
-import { isRestoring } from '../../proto/model/restore.ts';
+import { topicState } from '../../proto/model/topic-state.ts';
 import { runHighwater } from '../support/backup-commands.ts';
 import type { ProcessCluster } from '../support/process-cluster.ts';
 import { password } from './caller.ts';
@@ -26,7 +26,7 @@ export async function takeInventory(client: Client) {
   // A backup leaves out internal topics, and those that are themselves being restored.
   const topics = (await admin.listTopics()).filter(
     ({ name, config }) =>
-      !isReservedTopicName(name) && !isRestoring({ guardLock: String(config['guard.lock']) }),
+      !isReservedTopicName(name) && topicState(config['guard.lock']).kind !== 'restoring',
   );
   return {
     topics: topics.map(({ name }) => name).toSorted(),

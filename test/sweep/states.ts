@@ -11,8 +11,8 @@ import { brokerSettings, leaderRateSetting } from '../../proto/model/broker-sett
 import { groupSettings } from '../../proto/model/group-settings.ts';
 import { topicId } from '../../proto/model/ids.ts';
 import { queueSettings } from '../../proto/model/queue-settings.ts';
-import { restoreGuard } from '../../proto/model/restore.ts';
 import { topicSettings } from '../../proto/model/topic-settings.ts';
+import { guardLockFor } from '../../proto/model/topic-state.ts';
 import { plainLogin } from './caller.ts';
 import { batch, batchCases, type Case, setting, settingCases } from './cases.ts';
 import type { Values } from './requests.ts';
@@ -292,7 +292,11 @@ const topicStates = [
   state(
     'a restore',
     'RestoreRecords',
-    [withConfig('guard.lock', restoreGuard(topicId(randomUUID()))), ...newTopic, () => batch()],
+    [
+      withConfig('guard.lock', guardLockFor({ kind: 'restoring', sourceId: randomUUID() })),
+      ...newTopic,
+      () => batch(),
+    ],
     { cases: batchCases(), isAdministrative: true },
   ),
 ];

@@ -8,11 +8,11 @@ import {
 import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, type TopicId } from '../../../proto/model/ids.ts';
-import { isMirrorGuard } from '../../../proto/model/mirror.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
@@ -338,8 +338,9 @@ export class AdminApi {
     requireLoaded(metadata.image);
     const append = () => restoreRecords(this.#options, request, responseDeadline(context, clock));
     // A mirror appends as often as a producer does. The audit log has the creation of its topics.
-    const isMirror = isMirrorGuard(topicNamed(metadata.image, request.topic)?.settings.guardLock);
-    return isMirror ? append() : admission.audited(context, 'restoreRecords', request, append);
+    const { kind } = topicState(topicNamed(metadata.image, request.topic)?.settings.guardLock);
+    if (kind === 'mirroring') return append();
+    return admission.audited(context, 'restoreRecords', request, append);
   }
 
   async describeTopic(context: RequestContext, name: string): Promise<TopicDescription> {

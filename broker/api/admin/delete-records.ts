@@ -1,8 +1,8 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { failureToError } from '../../../proto/model/failure.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
-import { isMirrorGuard } from '../../../proto/model/mirror.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import { type WaitOptions, waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { type HostedPartitions, highWatermarkUnknown, noTopicId } from '../hosted-partitions.ts';
 import { refuseIfClosed, refuseOtherGuard } from '../produce/closed-topics.ts';
@@ -34,7 +34,8 @@ export async function deleteRecords(
 ): Promise<{ logStartOffset: Offset }> {
   const { replica, leadership, topic } = findLeader(partitions, request, 'delete');
   // Only the mirror deletes from a mirror, or a group could lack its records after the promotion.
-  const isForeign = request.topicGuard === undefined && isMirrorGuard(topic.guardLock);
+  const isForeign =
+    request.topicGuard === undefined && topicState(topic.guardLock).kind === 'mirroring';
   const refusal = isForeign
     ? refuseIfClosed(topic.name, topic.guardLock)
     : refuseOtherGuard(request.topicGuard, topic.guardLock);

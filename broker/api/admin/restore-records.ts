@@ -3,9 +3,9 @@
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
-import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { isRestoring, maxRestoredBatches } from '../../../proto/model/restore.ts';
+import { maxRestoredBatches } from '../../../proto/model/restore.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';
@@ -43,7 +43,8 @@ export async function restoreRecords(
 ): Promise<void> {
   const headers = await validate(dependencies, request.batches);
   const { replica, topic } = findLeader(dependencies.partitions, request, 'restore');
-  if (!isRestoring(topic) && topic.guardLock !== mirrorGuards.copying)
+  const state = topicState(topic.guardLock);
+  if (state.kind !== 'restoring' && !(state.kind === 'mirroring' && state.phase === 'copying'))
     throw new HighwaterError(
       'INVALID_REQUEST',
       `topic "${topic.name}" is not being restored or mirrored`,

@@ -1,19 +1,19 @@
 /** Keeps producers out of topics whose records are being copied in at fixed offsets. */
 
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
-import { isMirrorGuard } from '../../../proto/model/mirror.ts';
-import { isRestoring } from '../../../proto/model/restore.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 
 /**
  * Returns the failure for a write to such a topic. Check it before a transaction adds the partition,
  * because even its abort marker would take the offset of a copied record.
  */
 export function refuseIfClosed(name: string, guardLock: string | undefined): Failure | undefined {
-  const isMirror = isMirrorGuard(guardLock);
-  if (!isMirror && !isRestoring({ guardLock })) return undefined;
-  const message = isMirror
-    ? `topic "${name}" is a mirror; write to its source, or run "highwater mirror promote"`
-    : `topic "${name}" is being restored, and accepts writes once that is complete`;
+  const { kind } = topicState(guardLock);
+  if (kind === 'open' || kind === 'locked') return undefined;
+  const message =
+    kind === 'mirroring'
+      ? `topic "${name}" is a mirror; write to its source, or run "highwater mirror promote"`
+      : `topic "${name}" is being restored, and accepts writes once that is complete`;
   return createFailure('GUARD_REQUIRED', { message });
 }
 

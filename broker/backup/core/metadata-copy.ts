@@ -7,11 +7,11 @@ import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { allBrokers } from '../../../proto/model/broker-settings.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { TopicCopy } from '../../../proto/model/recovery-point.ts';
-import { isRestoring } from '../../../proto/model/restore.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 
 /** A topic that is being restored is left out, so that its incomplete state is never taken for a backup. */
 export function isListed({ isInternal, settings }: TopicImage): boolean {
-  return !isInternal && !isRestoring(settings);
+  return !isInternal && topicState(settings.guardLock).kind !== 'restoring';
 }
 
 /** Whether a recovery point has the topic's records too. */

@@ -14,8 +14,8 @@ import { parseSettings } from '../../../client/cli/settings.ts';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { groupBy } from '../../../proto/model/group-by.ts';
-import { isMirrorGuard } from '../../../proto/model/mirror.ts';
 import { readTopicSettings, topicSettings } from '../../../proto/model/topic-settings.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import type { ArchivedLog } from '../../backup/archived-log.ts';
 import type { BackupBucket } from '../../backup/backup-bucket.ts';
 import { Restore, type RestoreOptions } from '../../backup/restore.ts';
@@ -280,7 +280,7 @@ function* warnings(plan: TopicPlan, nowMs: number): Iterable<string> {
   if (!isRebuilt(plan)) return;
   if (replicationFactor < source.replicationFactor)
     yield `"${name}" had ${source.replicationFactor} replicas, but this cluster has only ${plural(replicationFactor, 'machine')}`;
-  if (isMirrorGuard(source.config.get('guard.lock')))
+  if (topicState(source.config.get('guard.lock')).kind === 'mirroring')
     yield `"${name}" was a mirror, and refuses writes until you run "highwater mirror promote"`;
   const { deletes, retentionMs = Infinity } = readTopicSettings(config, source.defaults);
   const hasExpired = ({ objects }: ArchivedLog): boolean =>

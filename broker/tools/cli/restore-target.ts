@@ -20,6 +20,7 @@ import {
   preserveSettings,
   topicDefaultSettings,
 } from '../../../proto/model/topic-defaults.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { RestoreReport, RestoreTarget, TargetPartition } from '../../backup/restore.ts';
@@ -51,7 +52,7 @@ export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
     return (await this.#client.admin.listTopics(this.#limits)).map(({ topicId, name, config }) => ({
       topicId: topicId as TopicId,
       name,
-      guard: config['guard.lock'] ?? '',
+      state: topicState(config['guard.lock']),
       origin: config['restored.from'] ?? '',
     }));
   }

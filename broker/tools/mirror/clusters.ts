@@ -8,9 +8,9 @@ import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { noDefaults } from '../../../proto/model/topic-defaults.ts';
+import { guardLockFor, type MirrorPhase } from '../../../proto/model/topic-state.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { retry } from '../../../proto/runtime/retry.ts';
@@ -169,21 +169,21 @@ export class Clusters {
       ),
     );
     const marks = [
-      ['guard.lock', mirrorGuards.copying],
+      ['guard.lock', guardLockFor({ kind: 'mirroring', phase: 'copying' })],
       ['mirrored.from', bounds.every(({ start }) => start === 0) ? origin + wholeMark : origin],
     ] as const;
     await this.#createTopic(plan, new Map([...plan.changes, ...marks]), false);
   }
 
   /**
-   * Commits the source's offsets here, for as long as the topics have this guard. Resolves to the state of the
+   * Commits the source's offsets here, for as long as the topics are in this phase. Resolves to the state of the
    * local groups before, to those that refused because they have members, and to other failures.
    */
   async copyOffsets(
     groups: readonly GroupState[],
     topics: readonly MirroredTopic[],
     ends: ReadonlyMap<string, number>,
-    guard: string,
+    phase: MirrorPhase,
   ) {
     const topicIds = new Map(topics.map(({ name, local }) => [name, local.topicId]));
     const wanted = new Set(
@@ -198,13 +198,8 @@ export class Clusters {
     );
     const [refusing, failures]: [string[], string[]] = [[], []];
     await forEachConcurrent(groups, concurrentCalls, async (state) => {
-      // A promotion commits all, so that each coordinator has seen its guard, and refuses a late mirror.
-      const planned = planCommits(
-        state,
-        locals.get(state.group),
-        ends,
-        guard === mirrorGuards.promoting,
-      );
+      // A promotion commits all, so that each coordinator has seen its phase, and refuses a late mirror.
+      const planned = planCommits(state, locals.get(state.group), ends, phase === 'promoting');
       const copies = planned.flatMap((entry) => {
         const topicId = topicIds.get(entry.topic);
         const position = { offset: offset(entry.offset), leaderEpoch: leaderEpoch(0) };
@@ -218,7 +213,7 @@ export class Clusters {
             };
       });
       try {
-        if (!(await this.writer.commitOffsets(state.group, copies, guard)))
+        if (!(await this.writer.commitOffsets(state.group, copies, phase)))
           refusing.push(state.group);
       } catch (caught) {
         const { code, message, retriable } = HighwaterError.from(caught);

@@ -8,7 +8,7 @@
 
 import { type Acl, aclKey } from '../../../proto/model/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { mirrorGuards } from '../../../proto/model/mirror.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import { throwIfAborted } from '../../../proto/runtime/abort.ts';
 import { forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
@@ -277,7 +277,7 @@ export class Mirror {
       pending.groups,
       this.#copying,
       ends,
-      mirrorGuards.copying,
+      'copying',
     );
     this.#offsetsAtMs = pending.readAtMs;
     if (failures.length > 0)
@@ -317,10 +317,12 @@ export class Mirror {
     }
     const current = new Set(acls.map(aclKey));
     // Once a topic is promoted, its applications are here, and lose their rights on the source on purpose.
-    const promoted = (await this.#clusters.localTopics()).filter(
-      ({ config }) =>
-        config.has('mirrored.from') && config.get('guard.lock') !== mirrorGuards.copying,
-    );
+    const promoted = (await this.#clusters.localTopics()).filter(({ config }) => {
+      const state = topicState(config.get('guard.lock'));
+      return (
+        config.has('mirrored.from') && (state.kind !== 'mirroring' || state.phase !== 'copying')
+      );
+    });
     const inUse = new Set(
       selectAcls(
         Array.from(this.#acls.values(), ({ acl }) => acl),

@@ -6,7 +6,6 @@
 import type { NamedPartition } from '../../../client/copy-writer.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { forwardAbort } from '../../../proto/runtime/abort.ts';
 import { Backoff } from '../../../proto/runtime/backoff.ts';
@@ -235,20 +234,18 @@ export class PartitionCopy {
     if (this.#isDeleting || this.isStopped || start <= this.#start || start > (this.#end ?? 0))
       return;
     this.#isDeleting = true;
-    this.#context.clusters.writer
-      .deleteRecords(this.target, offset(start), mirrorGuards.copying)
-      .then(
-        () => {
-          [this.#isDeleting, this.#start] = [false, start];
-          this.#followDeletions();
-        },
-        (caught: unknown) => {
-          this.#isDeleting = false;
-          const { code, message } = HighwaterError.from(caught);
-          if (code === 'PERMISSION_DENIED')
-            this.#context.warn(`cannot follow the source's deletions: ${message}`);
-        },
-      );
+    this.#context.clusters.writer.deleteRecords(this.target, offset(start), 'copying').then(
+      () => {
+        [this.#isDeleting, this.#start] = [false, start];
+        this.#followDeletions();
+      },
+      (caught: unknown) => {
+        this.#isDeleting = false;
+        const { code, message } = HighwaterError.from(caught);
+        if (code === 'PERMISSION_DENIED')
+          this.#context.warn(`cannot follow the source's deletions: ${message}`);
+      },
+    );
   }
 
   #passes({ reason, skipAt = -1 }: Stop): boolean {

@@ -5,8 +5,8 @@
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { guardLockFor, type MirrorPhase } from '../../../proto/model/topic-state.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { Clusters } from './clusters.ts';
@@ -94,7 +94,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
     blockers: readonly string[],
     frozen: readonly MirroredTopic[],
   ): Promise<Promotion> => {
-    await setGuard(clusters, frozen, mirrorGuards.copying);
+    await setPhase(clusters, frozen, 'copying');
     return { topics: [], blockers, warnings: [] };
   };
   const blockers = findBlockers(before, settled);
@@ -104,7 +104,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
       topics.filter(({ state }) => state === 'promoting'),
     );
   const finish = async () => {
-    await setGuard(clusters, topics, mirrorGuards.promoting);
+    await setPhase(clusters, topics, 'promoting');
     const { refusals, warnings } = await copyLastChanges(clusters, settled);
     return { warnings, late: [...refusals, ...findBlockers(settled, await sample(clusters))] };
   };
@@ -113,7 +113,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
     late: [HighwaterError.from(caught).message],
   }));
   if (late.length > 0) return giveUp(late, topics);
-  await setGuard(clusters, topics, undefined);
+  await setPhase(clusters, topics, 'promoted');
   const groups = settled.groups.flatMap(({ group, offsets }) => (offsets.length > 0 ? group : []));
   return { topics: topics.map(({ name }) => name), groups, blockers: [], warnings };
 }
@@ -121,7 +121,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
 /** Promotes whatever has been copied. Without `hasSource`, the source is not asked. */
 export async function forcePromotion(clusters: Clusters, hasSource: boolean): Promise<Promotion> {
   const topics = (await clusters.localTopics()).filter(isMirror);
-  await setGuard(clusters, topics, mirrorGuards.promoting);
+  await setPhase(clusters, topics, 'promoting');
   const last = hasSource ? await sample(clusters).catch(() => undefined) : undefined;
   const warnings =
     last === undefined
@@ -142,7 +142,7 @@ export async function forcePromotion(clusters: Clusters, hasSource: boolean): Pr
     warnings.push(
       'groups resume from the offsets that were last copied, so they may repeat records. One whose offsets were never copied starts as a new group',
     );
-  await setGuard(clusters, topics, undefined);
+  await setPhase(clusters, topics, 'promoted');
   return { topics: topics.map(({ name }) => name), blockers: [], warnings };
 }
 
@@ -176,14 +176,14 @@ async function copyLastChanges(
     if (topicId === undefined || mirror.start >= source.start) return;
     const target = { topic, topicId, partition: partitionNumber(partition) };
     await clusters.persist(
-      () => clusters.writer.deleteRecords(target, offset(source.start), mirrorGuards.promoting),
+      () => clusters.writer.deleteRecords(target, offset(source.start), 'promoting'),
       'GUARD_REQUIRED',
     );
   });
   const ends = new Map(partitions.map((state) => [partitionName(state), state.mirror.end]));
-  // A coordinator refuses the commit until it has seen the new guard.
+  // A coordinator refuses the commit until it has seen the new phase.
   const { locals, refusing, failures } = await clusters.persist(
-    () => clusters.copyOffsets(groups, topics, ends, mirrorGuards.promoting),
+    () => clusters.copyOffsets(groups, topics, ends, 'promoting'),
     'GUARD_REQUIRED',
   );
   const isAhead = ({ group, offsets }: GroupState): boolean => {
@@ -226,12 +226,13 @@ async function describeEnds(clusters: Clusters, topics: readonly LocalTopic[]): 
 }
 
 /** Leaves alone a topic that another promotion has opened meanwhile. */
-async function setGuard(
+async function setPhase(
   clusters: Clusters,
   topics: readonly { readonly name: string }[],
-  guard: string | undefined,
+  phase: MirrorPhase | 'promoted',
 ): Promise<void> {
   const { client, signal } = clusters;
+  const guard = phase === 'promoted' ? undefined : guardLockFor({ kind: 'mirroring', phase });
   const names = new Set(topics.map(({ name }) => name));
   const mirrors = (await clusters.localTopics()).filter(
     (topic) => isMirror(topic) && names.has(topic.name),

@@ -3,8 +3,6 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { settingsPool } from '../../../proto/metadata/state-pool.ts';
 import type { StateCharge } from '../../../proto/model/client-state.ts';
-import { isMirrorGuard } from '../../../proto/model/mirror.ts';
-import { isRestoring } from '../../../proto/model/restore.ts';
 import {
   findSetting,
   formatSettingError,
@@ -12,6 +10,7 @@ import {
   normalizeSettings,
   type SettingDefinition,
 } from '../../../proto/model/setting.ts';
+import { topicState } from '../../../proto/model/topic-state.ts';
 import { type Rejection, rejected } from './decision.ts';
 
 /** The fields are documented on `AlterTopicRequest`. */
@@ -97,8 +96,8 @@ export function checkSettingsQuota(
 
 /** A tool that replaces all settings must not open a topic that is being restored or mirrored. */
 function copyMarks(config: ReadonlyMap<string, string>): (readonly [string, string])[] {
-  const guardLock = config.get('guard.lock');
-  if (!isRestoring({ guardLock }) && !isMirrorGuard(guardLock)) return [];
+  const { kind } = topicState(config.get('guard.lock'));
+  if (kind === 'open' || kind === 'locked') return [];
   return [...config].filter(([name]) =>
     ['guard.lock', 'restored.from', 'mirrored.from'].includes(name),
   );

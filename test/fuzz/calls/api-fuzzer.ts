@@ -8,7 +8,7 @@ import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import type { Client } from '../../../client/client.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { restoreGuard } from '../../../proto/model/restore.ts';
+import { guardLockFor } from '../../../proto/model/topic-state.ts';
 import type { RpcChannel, RpcCodec } from '../../../proto/runtime/rpc.ts';
 import { valuesOf } from '../../client/support/records.ts';
 import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';
@@ -81,7 +81,7 @@ async function prepare(client: Client): Promise<void> {
   await client.admin.createTopic({
     name: restoringTopic,
     partitions: 1,
-    config: { 'guard.lock': restoreGuard(noTopicId) },
+    config: { 'guard.lock': guardLockFor({ kind: 'restoring', sourceId: noTopicId }) },
   });
   for (const [at, name] of topicNames.entries()) {
     const policy = (['delete', 'compact', 'compact,delete'] as const)[at];

@@ -57,7 +57,7 @@ export const mirrorMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'proto/model/topic-settings.ts',
-        find: "isMirrorGuard(read('guard.lock'))",
+        find: "topicState(read('guard.lock')).kind === 'mirroring'",
         replace: 'false',
       },
     ],

@@ -2,7 +2,6 @@
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import { forcePromotion, promote } from '../../../broker/tools/mirror/promotion.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import { mirrorGuards } from '../../../proto/model/mirror.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { TopicConfig } from '../../../proto/model/topic-config.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
@@ -256,10 +255,10 @@ export function expectLateMirrorFenced(): Promise<void> {
     ok(topicId !== undefined);
     const key = { topic: 'orders', topicId, partition: partitionNumber(0) };
     const stale = { ...key, offset: offset(1), leaderEpoch: leaderEpoch(0), metadata: '' };
-    await rejects(clusters.writer.commitOffsets('billing', [stale], mirrorGuards.copying), {
+    await rejects(clusters.writer.commitOffsets('billing', [stale], 'copying'), {
       code: 'GUARD_REQUIRED',
     });
-    await rejects(clusters.writer.deleteRecords(key, offset(1), mirrorGuards.copying), {
+    await rejects(clusters.writer.deleteRecords(key, offset(1), 'copying'), {
       code: 'GUARD_REQUIRED',
     });
     await rejects(clusters.writer.append(key, Buffer.alloc(0)), /not being restored or mirrored/);

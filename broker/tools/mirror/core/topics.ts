@@ -2,8 +2,6 @@
 
 import { type Acl, matchesFilter } from '../../../../proto/model/acls.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
-import { isMirrorGuard, mirrorGuards } from '../../../../proto/model/mirror.ts';
-import { isRestoring } from '../../../../proto/model/restore.ts';
 import {
   formatSettingError,
   normalizeSetting,
@@ -19,6 +17,7 @@ import {
   type TopicSettingName,
   validateTopicSetting,
 } from '../../../../proto/model/topic-settings.ts';
+import { topicState } from '../../../../proto/model/topic-state.ts';
 
 export interface SourceTopic {
   readonly name: string;
@@ -54,7 +53,7 @@ export type TopicPair =
 export const wholeMark = '@0';
 
 export function isMirror({ config }: LocalTopic): boolean {
-  return isMirrorGuard(readTopicSetting(config, 'guard.lock'));
+  return topicState(readTopicSetting(config, 'guard.lock')).kind === 'mirroring';
 }
 
 /** A local topic gets records only if it was created for this very source (S93). Sorted by name. */
@@ -81,18 +80,17 @@ function pair(source: SourceTopic, local: LocalTopic | undefined): TopicPair {
   if (local === undefined) return { state: 'new', name, source };
   const known = readTopicSetting(local.config, 'mirrored.from');
   const startedWhole = known === origin + wholeMark;
-  if (isRestoring({ guardLock: readTopicSetting(local.config, 'guard.lock') }))
-    return stopped(name, 'it is being restored here');
+  const here = topicState(readTopicSetting(local.config, 'guard.lock'));
+  if (here.kind === 'restoring') return stopped(name, 'it is being restored here');
   if (known !== origin && !startedWhole)
     return stopped(
       name,
-      isMirror(local)
+      here.kind === 'mirroring'
         ? `the source was recreated, or is another cluster: its IDs are ${origin}, but the mirror is of ${known}. Delete the topic here to copy it afresh`
         : 'this cluster already has a topic of that name, which is never overwritten. Delete it, or leave it out with --exclude',
     );
-  if (!isMirror(local)) return { state: 'promoted', name, source, local, startedWhole };
-  const isCopying = readTopicSetting(local.config, 'guard.lock') === mirrorGuards.copying;
-  return { state: isCopying ? 'copying' : 'promoting', name, source, local, startedWhole };
+  const state = here.kind === 'mirroring' ? here.phase : 'promoted';
+  return { state, name, source, local, startedWhole };
 }
 
 function stopped(name: string, reason: string): TopicPair {

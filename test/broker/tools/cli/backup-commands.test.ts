@@ -12,7 +12,7 @@ import { groupService } from '../../../../proto/generated/highwater/v1/group.ts'
 import { queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { restoreGuard } from '../../../../proto/model/restore.ts';
+import { guardLockFor } from '../../../../proto/model/topic-state.ts';
 import { setAttributes } from '../../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../../proto/records/batch-layout.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
@@ -379,7 +379,10 @@ describe('in a cluster that is in use', () => {
 
   it('--restart replaces a half-restored topic, and no other', async () => {
     const { hw, run } = cluster;
-    const config = { 'guard.lock': restoreGuard(topicId(ordersId)), 'restored.from': 'x@999' };
+    const config = {
+      'guard.lock': guardLockFor({ kind: 'restoring', sourceId: ordersId }),
+      'restored.from': 'x@999',
+    };
     await hw.admin.createTopic({ name: 'half', config });
     await hw.admin.createTopic({ name: 'whole' });
     expect((await run('topic restore orders --as half')).output).toContain('Add --restart');
@@ -399,7 +402,7 @@ describe('in a cluster that is in use', () => {
     const created = await hw.admin.createTopic({
       name: 'far',
       partitions: 1,
-      config: { ...remote, 'guard.lock': restoreGuard(topicId(ordersId)) },
+      config: { ...remote, 'guard.lock': guardLockFor({ kind: 'restoring', sourceId: ordersId }) },
     });
     const partition = {
       topic: 'far',
