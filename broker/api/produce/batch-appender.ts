@@ -121,7 +121,7 @@ export class BatchAppender {
     const sent = validateHeader(batch, hosted);
     if (sent.kind === 'error')
       return rejected(createFailure(sent.code, { message: sent.reason, outcome: 'not-written' }));
-    if (plan.request.waitsForBusyLog && isBusy(replica, sent))
+    if (plan.request.kafkaProducer !== undefined && isBusy(replica, sent))
       return { kind: 'waiting', obstacle: { kind: 'busy-log', replica, header: sent } };
     const job = { bytes: batch, header: mayResume ? { ...sent, mayResume } : sent };
     const inspection = plan.inspection ?? inspector.tryInline(job);
@@ -131,7 +131,8 @@ export class BatchAppender {
 
     const endBefore = replica.logEndOffset;
     const { deadlineMs, payload, request, response, nextIndex: index } = plan;
-    const acks = (request.usesTopicAcks && topic.kafkaAcksOne) || request.acks;
+    const usesTopicAcks = request.kafkaProducer !== undefined && request.acks === 'leader';
+    const acks = (usesTopicAcks && topic.kafkaAcksOne) || request.acks;
     this.#gate.submit({
       principal: plan.writer.principal,
       hosted,
@@ -160,7 +161,7 @@ export class BatchAppender {
     if (header.baseSequence > 0 && knowsProducer(replica, header)) return false;
     const nowMs = this.#options.clock.now();
     const isNewLeader = replica.leaderEpoch !== 1 && nowMs - replica.roleSinceMs < handoverMs;
-    const mayOvertake = plan.request.overlapsLeaders || isNewLeader;
+    const mayOvertake = plan.request.kafkaProducer === 'overlapping' || isNewLeader;
     return this.#retryOrder.mayResume(batch, { topicId: replica.topicId, mayOvertake, nowMs });
   }
 

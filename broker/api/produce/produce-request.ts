@@ -6,27 +6,26 @@ import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Receipt } from '../../replication/core/effects.ts';
 
+/**
+ * A Kafka producer is `overlapping` if it may write to a new leader while earlier batches are in flight
+ * to the old one. Both kinds get allowances that Highwater's own client does not need:
+ *
+ * - Each topic's `kafka.acks.one` replaces `acks=leader`, because they cannot ask for `semi-sync`.
+ * - One that a partition has forgotten continues its sequence, because it cannot start a new epoch. A
+ *   retry of a forgotten batch is then written twice. A gap behind a refused batch is retriable. See `RetryOrder`.
+ * - A busy log holds up the connection's writes, instead of failing them with OVERLOADED. Kafka has no
+ *   such error, and its producers lose the records if they use `acks=0` or no retries.
+ */
+type KafkaProducer = 'sequential' | 'overlapping';
+
 export interface ProduceRequest {
   /** A correlation ID for a stream of requests, echoed in the response. Defaults to 0. */
   readonly requestId?: number;
   readonly acks: Acks;
-  /** Lets each topic's `kafka.acks.one` replace `acks`, for clients that cannot ask for `semi-sync`. */
-  readonly usesTopicAcks?: boolean;
-  /**
-   * Lets a producer that a partition has forgotten continue its sequence. A retry of a forgotten batch
-   * is then written twice, so this is only for clients that cannot start a new epoch instead. It
-   * also makes a gap behind a refused batch retriable. See `RetryOrder`.
-   */
-  readonly resumesProducers?: boolean;
-  /** Whether the client may write to a new leader while earlier batches are in flight to the old one. */
-  readonly overlapsLeaders?: boolean;
+  /** Set for a request in Kafka's protocol. */
+  readonly kafkaProducer?: KafkaProducer;
   /** Set by a listener that waits for the quota with a `Throttle`, to keep its requests in order. */
   readonly hasPassedThrottle?: boolean;
-  /**
-   * Holds up the connection's writes while a log is busy, instead of failing them with OVERLOADED.
-   * Kafka has no such error, and its producers lose the records if they use `acks=0` or no retries.
-   */
-  readonly waitsForBusyLog?: boolean;
   readonly timeoutMs: number;
   readonly partitions: readonly PartitionWrite[];
   /** The buffer that all encoded batches are views of, for memory accounting. Plain records need none. */

@@ -140,11 +140,8 @@ function produce(
   }
   const pending = api.produce.produce(context, {
     acks,
-    usesTopicAcks: acks === 'leader',
-    resumesProducers: true,
-    overlapsLeaders: context.version >= firstOverlappingVersion,
+    kafkaProducer: context.version >= firstOverlappingVersion ? 'overlapping' : 'sequential',
     hasPassedThrottle: true,
-    waitsForBusyLog: true,
     timeoutMs: acks === 'all' ? Math.max(0, request.timeoutMs) : leaderAckTimeoutMs,
     partitions,
     payload: spanOfBatches(partitions),
