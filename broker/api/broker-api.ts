@@ -5,10 +5,10 @@ import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { NodeAgent } from '../cluster/node-agent.ts';
-import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
-import type { LockCoordinator } from '../coordinator/lock/lock-coordinator.ts';
-import type { TransactionCoordinator } from '../coordinator/transaction/transaction-coordinator.ts';
-import type { QueueCoordinator } from '../queue/queue-coordinator.ts';
+import type { GroupCoordinators } from '../coordinator/group/group-coordinators.ts';
+import type { LockCoordinators } from '../coordinator/lock/lock-coordinators.ts';
+import type { TransactionCoordinators } from '../coordinator/transaction/transaction-coordinators.ts';
+import type { QueueCoordinators } from '../queue/queue-coordinators.ts';
 import { QueueProgress } from '../queue/queue-progress.ts';
 import { ShareLeaders } from '../queue/share-leaders.ts';
 import { BatchInspector, type InspectionWorker } from '../storage/compression/batch-inspector.ts';
@@ -70,15 +70,15 @@ export interface BrokerApiOptions
   readonly leaders: LeaderGateway;
   readonly agent: NodeAgent;
   readonly calls: BrokerCalls;
-  readonly lockCoordinator: LockCoordinator;
-  readonly queueCoordinator: QueueCoordinator;
+  readonly lockCoordinators: LockCoordinators;
+  readonly queueCoordinators: QueueCoordinators;
   readonly logger: Logger;
   readonly inspectionWorker?: InspectionWorker | undefined;
   readonly autoCreateTopics?: boolean;
   readonly lostLeaders?: ReadonlyMap<NodeId, number>;
   readonly closedLinks?: ReadonlyMap<NodeId, number>;
-  readonly coordinator: GroupCoordinator;
-  readonly transactions: TransactionCoordinator;
+  readonly groupCoordinators: GroupCoordinators;
+  readonly transactions: TransactionCoordinators;
   readonly random: Random;
 }
 

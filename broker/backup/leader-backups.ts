@@ -27,9 +27,9 @@ import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
-import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../coordinator/group/group-coordinators.ts';
 import type { GroupShard } from '../coordinator/group/group-shard.ts';
-import type { QueueCoordinator } from '../queue/queue-coordinator.ts';
+import type { QueueCoordinators } from '../queue/queue-coordinators.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import type { RemoteTier } from '../replication/remote-tier.ts';
 import { CopySlots, LogCopier } from './log-copier.ts';
@@ -44,8 +44,8 @@ export interface LeaderBackupsOptions {
   /** Undefined if the broker has no bucket. */
   readonly ownership: Ownership | undefined;
   readonly retentionMs: number;
-  readonly groups: Pick<GroupCoordinator, 'shardAt'>;
-  readonly queues: Pick<QueueCoordinator, 'shardAt'>;
+  readonly groups: Pick<GroupCoordinators, 'shardAt'>;
+  readonly queues: Pick<QueueCoordinators, 'shardAt'>;
   findReplica(key: TopicIdPartition): Partition | undefined;
 }
 

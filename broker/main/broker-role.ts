@@ -27,29 +27,29 @@ import type { AdvertisedAddresses } from '../cluster/registration.ts';
 import { StatePools } from '../cluster/state-pools.ts';
 import { type GroupState, groupType } from '../coordinator/group/core/group-state.ts';
 import {
-  createGroupCoordinator,
-  type GroupCoordinator,
-} from '../coordinator/group/group-coordinator.ts';
+  createGroupCoordinators,
+  type GroupCoordinators,
+} from '../coordinator/group/group-coordinators.ts';
 import type { LockState } from '../coordinator/lock/core/lock-table.ts';
 import {
-  createLockCoordinator,
-  type LockCoordinator,
-} from '../coordinator/lock/lock-coordinator.ts';
+  createLockCoordinators,
+  type LockCoordinators,
+} from '../coordinator/lock/lock-coordinators.ts';
 import type {
-  AnyCoordinator,
-  CoordinatorOptions,
+  AnyCoordinators,
+  CoordinatorRuntimeOptions,
 } from '../coordinator/runtime/coordinator-runtime.ts';
 import { groupHost, partitionHost } from '../coordinator/transaction/participant-host.ts';
 import {
-  TransactionCoordinator,
-  type TransactionCoordinatorOptions,
+  TransactionCoordinators,
+  type TransactionCoordinatorsOptions,
   type TransactionStats,
-} from '../coordinator/transaction/transaction-coordinator.ts';
+} from '../coordinator/transaction/transaction-coordinators.ts';
 import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
 import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
-import { createQueueCoordinator, type QueueCoordinator } from '../queue/queue-coordinator.ts';
+import { createQueueCoordinators, type QueueCoordinators } from '../queue/queue-coordinators.ts';
 import { QueueHolds } from '../queue/queue-holds.ts';
 import type { ShareLeader } from '../queue/share-leader.ts';
 import { queueHost, type ShareLeaders } from '../queue/share-leaders.ts';
@@ -86,7 +86,7 @@ export interface BrokerRoleOptions {
   readonly reassignmentBytesPerSecond: number;
   readonly offsetsRetentionMs: number;
   readonly backup: { readonly intervalMs: number; readonly retentionMs: number };
-  readonly transactions: Pick<TransactionCoordinatorOptions, 'maxTimeoutMs' | 'idRetentionMs'>;
+  readonly transactions: Pick<TransactionCoordinatorsOptions, 'maxTimeoutMs' | 'idRetentionMs'>;
   readonly autoCreateTopics: boolean;
   readonly settings: readonly SettingDescription[];
   onFailure(error: unknown): void;
@@ -105,10 +105,10 @@ export class BrokerRole {
   readonly tiering: TieringManager;
   readonly statePools: StatePools;
   #replicaManager: ReplicaManager | undefined;
-  #groups: GroupCoordinator | undefined;
-  #transactions: TransactionCoordinator | undefined;
-  #locks: LockCoordinator | undefined;
-  #queues: QueueCoordinator | undefined;
+  #groups: GroupCoordinators | undefined;
+  #transactions: TransactionCoordinators | undefined;
+  #locks: LockCoordinators | undefined;
+  #queues: QueueCoordinators | undefined;
   #shareLeaders: ShareLeaders | undefined;
   #backups: BrokerBackups | undefined;
 
@@ -218,7 +218,7 @@ export class BrokerRole {
   }
 
   /** Empty until the broker serves requests. */
-  coordinators(): AnyCoordinator[] {
+  coordinators(): AnyCoordinators[] {
     const all = [this.#groups, this.#transactions?.runtime, this.#queues, this.#locks];
     return all.filter((coordinator) => coordinator !== undefined);
   }
@@ -331,7 +331,7 @@ export class BrokerRole {
     shareLeaders: () => ShareLeaders,
   ) {
     const { nodeId, runtime, time, offsetsRetentionMs } = this.#options;
-    const shared: CoordinatorOptions & { readonly calls: BrokerCalls } = {
+    const shared: CoordinatorRuntimeOptions & { readonly calls: BrokerCalls } = {
       nodeId,
       calls,
       clock: runtime.clock,
@@ -343,19 +343,19 @@ export class BrokerRole {
       createTopic: (topic) =>
         controller.createInternalTopic(runtime.resizeInternalTopic?.(topic) ?? topic),
     };
-    this.#locks = createLockCoordinator({
+    this.#locks = createLockCoordinators({
       ...shared,
       brokerLeaseMs: this.#options.sessionMs,
       counters: this.traffic.locks,
     });
-    this.#queues = createQueueCoordinator({ ...shared, random: runtime.random });
-    this.#groups = createGroupCoordinator({
+    this.#queues = createQueueCoordinators({ ...shared, random: runtime.random });
+    this.#groups = createGroupCoordinators({
       ...shared,
       offsetsRetentionMs,
       expiryTime: () => time.confirmed(),
       busyBytes: runtime.groupBusyBytes,
     });
-    this.#transactions = new TransactionCoordinator({
+    this.#transactions = new TransactionCoordinators({
       ...shared,
       ...this.#options.transactions,
       controller,
@@ -369,9 +369,9 @@ export class BrokerRole {
       hangingCheckMs: runtime.hangingCheckMs,
     });
     return {
-      lockCoordinator: this.#locks,
-      queueCoordinator: this.#queues,
-      coordinator: this.#groups,
+      lockCoordinators: this.#locks,
+      queueCoordinators: this.#queues,
+      groupCoordinators: this.#groups,
       transactions: this.#transactions,
     };
   }
@@ -380,8 +380,8 @@ export class BrokerRole {
     controller: ControllerClient,
     calls: BrokerCalls,
     coordinators: {
-      readonly coordinator: GroupCoordinator;
-      readonly queueCoordinator: QueueCoordinator;
+      readonly groupCoordinators: GroupCoordinators;
+      readonly queueCoordinators: QueueCoordinators;
     },
   ): BrokerBackups {
     const { nodeId, runtime, backup, logs, time } = this.#options;
@@ -396,8 +396,8 @@ export class BrokerRole {
       controller,
       metadata: this.metadata,
       ownership: this.#ownership,
-      groups: coordinators.coordinator,
-      queues: coordinators.queueCoordinator,
+      groups: coordinators.groupCoordinators,
+      queues: coordinators.queueCoordinators,
       cleanupMs: logs.limits.retentionCheckMs,
       findReplica: ({ topicId, partition }) => this.#replicaManager?.find(topicId, partition),
       expiryTime: () => time.confirmed(),

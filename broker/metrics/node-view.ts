@@ -10,8 +10,8 @@ import type { NodeReadiness } from '../cluster/readiness.ts';
 import type { StatePools } from '../cluster/state-pools.ts';
 import type { GroupState } from '../coordinator/group/core/group-state.ts';
 import type { LockState } from '../coordinator/lock/core/lock-table.ts';
-import { type AnyCoordinator } from '../coordinator/runtime/coordinator-runtime.ts';
-import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';
+import { type AnyCoordinators } from '../coordinator/runtime/coordinator-runtime.ts';
+import type { TransactionStats } from '../coordinator/transaction/transaction-coordinators.ts';
 import type { ShareLeader } from '../queue/share-leader.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
@@ -43,7 +43,7 @@ interface ObservedBroker {
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
-  coordinators(): readonly AnyCoordinator[];
+  coordinators(): readonly AnyCoordinators[];
   readonly statePools: StatePools;
   locks(): Iterable<LockState>;
   readonly metadata: {
@@ -99,7 +99,7 @@ export interface NodeView {
   groups(): Iterable<GroupState>;
   transactions(): TransactionStats | undefined;
   shareLeaders(): readonly ShareLeader[];
-  coordinators(): readonly AnyCoordinator[];
+  coordinators(): readonly AnyCoordinators[];
   statePools(): StatePools | undefined;
   /** Undefined until the node hosts replicas. */
   maintenance():

@@ -1,5 +1,5 @@
 /** Transaction metrics. A transaction's coordinator exports them, so sum them over all nodes. */
-import type { TransactionStats } from '../coordinator/transaction/transaction-coordinator.ts';
+import type { TransactionStats } from '../coordinator/transaction/transaction-coordinators.ts';
 import type { NodeView } from './node-view.ts';
 import type { MetricsRegistry } from './registry.ts';
 

@@ -29,7 +29,7 @@ import {
 } from './core/share-store.ts';
 import { DeadLetterWriter } from './dead-letters.ts';
 import { deliveryPolicy } from './delivery-policy.ts';
-import type { QueueCoordinator } from './queue-coordinator.ts';
+import type { QueueCoordinators } from './queue-coordinators.ts';
 import type { LedPartition, LogAccess, QueueLogs } from './queue-logs.ts';
 import { type ChunkCache, RecordSource } from './record-source.ts';
 import { queueCallTimeoutMs, ShareSession } from './share-session.ts';
@@ -40,7 +40,7 @@ export interface ShareLeaderOptions {
   readonly calls: BrokerCalls;
   readonly logs: QueueLogs;
   readonly cache: ChunkCache;
-  readonly queueCoordinator: QueueCoordinator;
+  readonly queueCoordinators: QueueCoordinators;
   readonly statePools: StatePools;
   readonly onDropped: (leader: ShareLeader, dropped: DroppedRecords) => void;
   readonly onTaskFailed: (leader: ShareLeader, task: ShareTask, error: HighwaterError) => void;
@@ -353,9 +353,9 @@ export class ShareLeader {
   }
 
   async #openSession(position: SharePosition | undefined): Promise<SharePosition | undefined> {
-    const { metadata, queueCoordinator } = this.#options;
+    const { metadata, queueCoordinators } = this.#options;
     // Creates `__queues` on first use.
-    if (topicNamed(metadata.image, queuesTopic) === undefined) await queueCoordinator.findAll();
+    if (topicNamed(metadata.image, queuesTopic) === undefined) await queueCoordinators.findAll();
     return this.#session.open({
       leaderEpoch: this.#leadership.epoch,
       revision: metadata.image.revision,

@@ -31,7 +31,7 @@ import {
   waitForLatestMetadata,
 } from '../../cluster/metadata-source.ts';
 import {
-  type AnyCoordinator,
+  type AnyCoordinators,
   type UnreadableReport,
 } from '../../coordinator/runtime/coordinator-runtime.ts';
 import type { QueueHolds } from '../../queue/queue-holds.ts';
@@ -73,7 +73,7 @@ export interface AdminApiOptions {
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];
-  readonly coordinators: readonly AnyCoordinator[];
+  readonly coordinators: readonly AnyCoordinators[];
   readonly queueHolds?: Pick<QueueHolds, 'holdingQueues'>;
   readonly backups: BackupService;
 }

@@ -28,11 +28,11 @@ import {
 } from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
-import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import type { TransactionClaim } from '../../coordinator/transaction/participant-guard.ts';
-import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
+import type { TransactionCoordinators } from '../../coordinator/transaction/transaction-coordinators.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
@@ -71,8 +71,8 @@ import {
 
 export interface GroupApiOptions {
   readonly admission: Admission;
-  readonly coordinator: GroupCoordinator;
-  readonly transactions: TransactionCoordinator;
+  readonly groupCoordinators: GroupCoordinators;
+  readonly transactions: TransactionCoordinators;
   readonly metadata: MetadataSource;
   readonly controller: ControllerGateway;
   readonly partitions: HostedPartitions;
@@ -160,7 +160,7 @@ export class GroupApi {
 
   async findCoordinator(context: RequestContext, group: string): Promise<CoordinatorAddress> {
     this.#authorize(context, 'describe', group);
-    return this.#options.coordinator.find(group, context.listener);
+    return this.#options.groupCoordinators.find(group, context.listener);
   }
 
   /** Opens the stream on which one member joins, heartbeats and receives its assignments. */
@@ -247,34 +247,39 @@ export class GroupApi {
       if (denial !== undefined) throw failureToError(denial);
     }
     const requested = request.partitions && toPartitionKeys(image, request.partitions);
-    return this.#options.coordinator.shardFor(group).read(group, (state = emptyGroup(group)) => {
-      const { generation } = state;
-      if (request.generation > generation) {
-        const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
-        throw new HighwaterError('NOT_COORDINATOR', message, { details: { generation } });
-      }
-      const unstable = request.requireStable ? unstablePartitions(state) : new Set<PartitionKey>();
-      return [
-        ...(requested ?? new Set([...committedKeys(image, state), ...unstable])),
-      ].flatMap<GroupOffset>((key) => {
-        const { topicId, partition } = parsePartitionKey(key);
-        const topic = image.topics.get(topicId)?.name ?? '';
-        if (!this.#options.admission.maySeeTopic(context, topic)) return [];
-        if (unstable.has(key)) return { topicId, topic, partition, metadata: '', isUnstable: true };
-        const committed = state.offsets.get(key);
-        if (committed === undefined) return [];
-        const { offset, leaderEpoch, metadata } = committed;
-        return { topicId, topic, partition, position: { offset, leaderEpoch }, metadata };
+    return this.#options.groupCoordinators
+      .shardFor(group)
+      .read(group, (state = emptyGroup(group)) => {
+        const { generation } = state;
+        if (request.generation > generation) {
+          const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
+          throw new HighwaterError('NOT_COORDINATOR', message, { details: { generation } });
+        }
+        const unstable = request.requireStable
+          ? unstablePartitions(state)
+          : new Set<PartitionKey>();
+        return [
+          ...(requested ?? new Set([...committedKeys(image, state), ...unstable])),
+        ].flatMap<GroupOffset>((key) => {
+          const { topicId, partition } = parsePartitionKey(key);
+          const topic = image.topics.get(topicId)?.name ?? '';
+          if (!this.#options.admission.maySeeTopic(context, topic)) return [];
+          if (unstable.has(key))
+            return { topicId, topic, partition, metadata: '', isUnstable: true };
+          const committed = state.offsets.get(key);
+          if (committed === undefined) return [];
+          const { offset, leaderEpoch, metadata } = committed;
+          return { topicId, topic, partition, position: { offset, leaderEpoch }, metadata };
+        });
       });
-    });
   }
 
   /** Lists the consumer groups that this broker coordinates and the client may describe. */
   async list(context: RequestContext, page: GroupPageRequest): Promise<GroupList> {
-    const { admission, coordinator } = this.#options;
-    const omittedPartitions = coordinator.ledElsewhere();
+    const { admission, groupCoordinators } = this.#options;
+    const omittedPartitions = groupCoordinators.ledElsewhere();
     const lists = await Promise.all(
-      coordinator.shards().map((shard) => shard.readAll(summarizeGroup)),
+      groupCoordinators.shards().map((shard) => shard.readAll(summarizeGroup)),
     );
     const visible = lists
       .flat()
@@ -285,9 +290,9 @@ export class GroupApi {
 
   /** Like `describe`, without the cost of measuring lag. */
   async roster(context: RequestContext, group: string): Promise<GroupRoster> {
-    const { coordinator, metadata } = this.#options;
+    const { groupCoordinators, metadata } = this.#options;
     this.#authorize(context, 'describe', group);
-    const shard = coordinator.shardFor(group);
+    const shard = groupCoordinators.shardFor(group);
     const isVisible = (topic: string) => this.#options.admission.maySeeTopic(context, topic);
     // All the work precedes the wait for the commit, which can end for many groups in one tick.
     const roster = await shard.read(
@@ -299,12 +304,12 @@ export class GroupApi {
   }
 
   async describe(context: RequestContext, group: string): Promise<GroupDescription> {
-    const { coordinator, metadata, partitions, clock } = this.#options;
+    const { groupCoordinators, metadata, partitions, clock } = this.#options;
     this.#authorize(context, 'describe', group);
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
-    return this.#descriptions.run(coordinator.shardFor(group), context, async () => {
+    return this.#descriptions.run(groupCoordinators.shardFor(group), context, async () => {
       // The shard may have been reloaded while this request was queued.
-      const shard = coordinator.shardFor(group);
+      const shard = groupCoordinators.shardFor(group);
       const snapshot = await shard.read(
         group,
         (state) =>
@@ -326,13 +331,13 @@ export class GroupApi {
   }
 
   async delete(context: RequestContext, request: GroupChange): Promise<void> {
-    const { admission, coordinator } = this.#options;
+    const { admission, groupCoordinators } = this.#options;
     const { group } = request;
     this.#authorize(context, 'delete', group);
     await this.#waitForMarkers(context, group);
     if (this.#completed.has(context, request)) return;
     const existed = await admission.audited(context, 'deleteGroup', request, () =>
-      coordinator.shardFor(group).delete(group),
+      groupCoordinators.shardFor(group).delete(group),
     );
     this.#completed.add(context, request);
     if (!existed) throw unknownGroup(group);
@@ -344,7 +349,7 @@ export class GroupApi {
     group: string,
     partitions: readonly PartitionRef[],
   ): Promise<(Failure | undefined)[]> {
-    const { coordinator, metadata } = this.#options;
+    const { groupCoordinators, metadata } = this.#options;
     this.#authorize(context, 'delete', group);
     const toFailure = (code: ErrorCode | undefined) => code && createFailure(code);
     const failures = partitions.map(
@@ -358,7 +363,7 @@ export class GroupApi {
       context,
       'deleteOffsets',
       { group, partitions: accepted },
-      () => coordinator.shardFor(group).deleteOffsets(group, keys),
+      () => groupCoordinators.shardFor(group).deleteOffsets(group, keys),
     );
     if (errors === undefined) throw unknownGroup(group);
     let next = 0;
@@ -377,8 +382,8 @@ export class GroupApi {
 
   /** Gives a stopped application's last transaction time to end: its commit precedes its markers. */
   async #waitForMarkers(context: RequestContext, group: string): Promise<void> {
-    const { coordinator, clock } = this.#options;
-    await waitUntil(() => !coordinator.shardFor(group).awaitsOnlyMarkers(group), {
+    const { groupCoordinators, clock } = this.#options;
+    await waitUntil(() => !groupCoordinators.shardFor(group).awaitsOnlyMarkers(group), {
       clock,
       deadlineMs: Math.min(clock.now() + markerWaitMs, responseDeadline(context, clock)),
       signal: context.signal,
@@ -429,9 +434,9 @@ export class GroupApi {
     request: CommitOffsetsRequest,
     checked: readonly CheckedOffset[],
   ): Promise<CommitResult[]> {
-    const { coordinator, admission } = this.#options;
+    const { groupCoordinators, admission } = this.#options;
     const offsets = checked.map(({ entry }) => entry).filter((entry) => entry !== undefined);
-    const errors = await coordinator
+    const errors = await groupCoordinators
       .shardFor(request.group)
       .commit(
         request.group,

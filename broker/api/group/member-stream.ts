@@ -9,7 +9,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Subscriber } from '../../coordinator/group/core/group-state.ts';
 import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
-import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../coordinator/group/member-sessions.ts';
 import { checkClientName } from '../admission.ts';
@@ -42,7 +42,7 @@ export type MemberResponse =
   | { readonly kind: 'heartbeat' };
 
 export interface MemberStreamOptions extends Pick<MemberConnection, 'clientHost'> {
-  readonly coordinator: GroupCoordinator;
+  readonly groupCoordinators: GroupCoordinators;
   readonly metadata: Pick<MetadataSource, 'image' | 'isStale'>;
   /** Throws unless the client may consume the named topics in this group. */
   authorize(group: string, topics: readonly string[]): void;
@@ -136,7 +136,7 @@ export class MemberStream implements StreamSession<MemberRequest> {
       checkClientName('member ID', memberId, 0);
       checkClientName('instance ID', request.instanceId, 0);
       checkClientName('client ID', request.clientId, 0);
-      const shard = this.#options.coordinator.shardFor(group);
+      const shard = this.#options.groupCoordinators.shardFor(group);
       const topics = [...new Set(subscription.topics)].sort();
       const subscriber = subscription.pattern === '' ? undefined : this.#options.subscriber;
       shard.join(

@@ -24,7 +24,7 @@ import { subscriberOf } from './member-stream.ts';
 import { groupKeysByTopic, type TopicPartitions, toPartitionKeys } from './topic-partitions.ts';
 
 export interface MembershipApiOptions
-  extends Pick<GroupApiOptions, 'admission' | 'coordinator' | 'metadata'> {
+  extends Pick<GroupApiOptions, 'admission' | 'groupCoordinators' | 'metadata'> {
   readonly random: Random;
 }
 
@@ -60,7 +60,7 @@ export class MembershipApi {
   ): Promise<ClassicView> {
     this.#authorize(context, group);
     // kafkajs reports a crash if it joins during a load, as a cluster's first consumer always would.
-    await this.#options.coordinator.waitForLoad(group, context.signal);
+    await this.#options.groupCoordinators.waitForLoad(group, context.signal);
     const { classic } = this.#shard(context, group);
     checkClientName('instance ID', request.instanceId, 0);
     checkClientName('protocol type', request.protocolType, 0);
@@ -168,7 +168,7 @@ export class MembershipApi {
 
   #shard(context: RequestContext, group: string): GroupShard {
     this.#authorize(context, group);
-    return this.#options.coordinator.shardFor(group);
+    return this.#options.groupCoordinators.shardFor(group);
   }
 }
 

@@ -5,7 +5,10 @@ import { createFailure, errorToFailure, type Failure } from '../../../proto/mode
 import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
-import { type LockCoordinator, verifyLockToken } from '../../coordinator/lock/lock-coordinator.ts';
+import {
+  type LockCoordinators,
+  verifyLockToken,
+} from '../../coordinator/lock/lock-coordinators.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { Admission } from '../admission.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
@@ -16,7 +19,7 @@ interface GuardVerifierOptions {
   readonly admission: Admission;
   readonly metadata: MetadataSource;
   readonly calls: BrokerCalls;
-  readonly lockCoordinator: LockCoordinator;
+  readonly lockCoordinators: LockCoordinators;
 }
 
 /** About 20 MB with the longest names. An evicted floor costs one more verification. */
@@ -74,7 +77,7 @@ export class GuardVerifier {
   }
 
   async #verify(floor: TokenFloor, guard: LockGuard): Promise<undefined> {
-    const { calls, lockCoordinator } = this.#options;
+    const { calls, lockCoordinators } = this.#options;
     if (this.#pending >= maxPendingVerifications)
       throw new HighwaterError(
         'OVERLOADED',
@@ -83,7 +86,7 @@ export class GuardVerifier {
     this.#pending++;
     try {
       // Creates `__locks` if no lock was ever taken, so that a made-up token gets a definite error.
-      await lockCoordinator.findAll();
+      await lockCoordinators.findAll();
       await verifyLockToken(calls, guard, verifyTimeoutMs);
       floor.admit(guard.token);
     } finally {

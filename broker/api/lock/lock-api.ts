@@ -9,7 +9,7 @@ import type { Offset } from '../../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ClaimRef, LockClaimState } from '../../coordinator/lock/core/lock-table.ts';
-import type { LockCoordinator } from '../../coordinator/lock/lock-coordinator.ts';
+import type { LockCoordinators } from '../../coordinator/lock/lock-coordinators.ts';
 import type {
   ClaimRequest,
   LockDescription,
@@ -31,7 +31,7 @@ interface LockApiOptions {
   readonly partitions: HostedPartitions;
   readonly offsets: OffsetsApi;
   readonly guards: GuardVerifier;
-  readonly lockCoordinator: LockCoordinator;
+  readonly lockCoordinators: LockCoordinators;
 }
 
 type Renewal = ClaimRef & LockGuard;
@@ -45,7 +45,7 @@ export class LockApi {
 
   /** The coordinator of each shard. Needs no permission, because it reveals only broker addresses. */
   async findCoordinators(listener?: string): Promise<(CoordinatorAddress | undefined)[]> {
-    return this.#options.lockCoordinator.findAll(listener);
+    return this.#options.lockCoordinators.findAll(listener);
   }
 
   /** Resolves to the fencing token, or to 0 if the lock was not granted within `maxWaitMs`. */
@@ -70,13 +70,13 @@ export class LockApi {
     context: RequestContext,
     locks: readonly Renewal[],
   ): Promise<(Failure | undefined)[]> {
-    const { admission, lockCoordinator } = this.#options;
+    const { admission, lockCoordinators } = this.#options;
     const failures = new Map<Renewal, Failure>();
     const byShard = new Map<LockShard, Renewal[]>();
     for (const lock of locks) {
       try {
         authorizeLock(admission, context, 'write', lock.name);
-        const shard = lockCoordinator.shardFor(lock.name);
+        const shard = lockCoordinators.shardFor(lock.name);
         const batch = byShard.get(shard) ?? [];
         batch.push(lock);
         byShard.set(shard, batch);
@@ -123,14 +123,14 @@ export class LockApi {
 
   /** Lists the locks of one shard that the client may describe. */
   async list(context: RequestContext, shard: PartitionNumber, after: string): Promise<LockPage> {
-    const { admission, lockCoordinator } = this.#options;
+    const { admission, lockCoordinators } = this.#options;
     const { length } = await this.findCoordinators();
     if (shard >= length)
       throw new HighwaterError(
         'INVALID_REQUEST',
         `invalid lock shard ${shard}; expected 0 to ${length - 1}`,
       );
-    return lockCoordinator
+    return lockCoordinators
       .shardAt(shard)
       .list(
         (name) => name > after && admission.allows(context, 'describe', { kind: 'lock', name }),
@@ -166,7 +166,7 @@ export class LockApi {
     authorizeLock(this.#options.admission, context, operation, name);
     // Creates `__locks` for a simple client that follows redirects instead of finding coordinators.
     await this.findCoordinators();
-    return this.#options.lockCoordinator.shardFor(name);
+    return this.#options.lockCoordinators.shardFor(name);
   }
 
   #wait(context: RequestContext, maxWaitMs: number): LockWait {

@@ -20,7 +20,7 @@ import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
-import type { TransactionCoordinator } from '../../coordinator/transaction/transaction-coordinator.ts';
+import type { TransactionCoordinators } from '../../coordinator/transaction/transaction-coordinators.ts';
 import type { Acknowledger } from '../../queue/core/share-partition.ts';
 import { shareKey } from '../../queue/core/share-store.ts';
 import { ShareLeader } from '../../queue/share-leader.ts';
@@ -75,7 +75,7 @@ interface DeliveryApiOptions {
   readonly admission: Admission;
   readonly metadata: MetadataSource;
   readonly controller: ControllerGateway;
-  readonly transactions: TransactionCoordinator;
+  readonly transactions: TransactionCoordinators;
   readonly shareLeaders: ShareLeaders;
 }
 

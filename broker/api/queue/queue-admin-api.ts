@@ -178,19 +178,19 @@ export class QueueAdminApi {
 
   /** Lists the queues that this broker coordinates, except where a consumer group has the name. */
   async listAsGroups(context: RequestContext): Promise<GroupSummary[]> {
-    const { coordinator, metadata } = this.#options;
+    const { groupCoordinators, metadata } = this.#options;
     const queues = this.#visibleQueues(context);
     if (queues.length === 0) return [];
     // A queue can be created before the first group, when there are no coordinators yet.
-    if (topicNamed(metadata.image, groupsTopic) === undefined) await coordinator.findAll();
-    const elsewhere = new Set(coordinator.ledElsewhere());
+    if (topicNamed(metadata.image, groupsTopic) === undefined) await groupCoordinators.findAll();
+    const elsewhere = new Set(groupCoordinators.ledElsewhere());
     const summaries = await Promise.all(
-      coordinator.shards().map((shard) => shard.readAll(summarizeGroup)),
+      groupCoordinators.shards().map((shard) => shard.readAll(summarizeGroup)),
     );
     const groups = new Map(summaries.flat().map((summary) => [summary.group, summary]));
     return queues.flatMap(({ name: group }) => {
       const { type = 'share', state = 'empty', members = 0 } = groups.get(group) ?? {};
-      if (type !== 'share' || elsewhere.has(shardOfKey(group, coordinator.partitionCount)))
+      if (type !== 'share' || elsewhere.has(shardOfKey(group, groupCoordinators.partitionCount)))
         return [];
       return { group, type, protocolType: type, state, members, classicPhase: undefined };
     });
@@ -226,10 +226,10 @@ export class QueueAdminApi {
 
   /** Returns the queue's workers, without the topics that the client may not describe. */
   async members(context: RequestContext, name: string): Promise<AssignedShareMember[]> {
-    const { admission, coordinator } = this.#options;
+    const { admission, groupCoordinators } = this.#options;
     authorizeQueue(this.#options, context, 'describe', name);
     await findQueue(this.#options, context, name);
-    const members = await coordinator.shardFor(name).share.members(name);
+    const members = await groupCoordinators.shardFor(name).share.members(name);
     return members.map((member) => ({
       ...member,
       topics: member.topics.filter((topic) => admission.maySeeTopic(context, topic)),
@@ -454,7 +454,7 @@ export class QueueAdminApi {
   }
 
   async #checkNoWorkers(name: string, action: string): Promise<void> {
-    const workers = await this.#options.coordinator
+    const workers = await this.#options.groupCoordinators
       .shardFor(name)
       .read(name, (state) => state?.shareMembers.size ?? 0);
     if (workers > 0)

@@ -5,7 +5,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ShareHeartbeat } from '../../coordinator/group/core/share.ts';
-import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import { printableClientId } from '../group/membership-api.ts';
 import type { TopicPartitions } from '../group/topic-partitions.ts';
@@ -15,7 +15,7 @@ import { authorizeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
 
 export interface QueueMembershipApiOptions {
   readonly admission: Admission;
-  readonly coordinator: GroupCoordinator;
+  readonly groupCoordinators: GroupCoordinators;
   readonly metadata: MetadataSource;
   readonly controller: ControllerGateway;
   readonly clock: Clock;
@@ -76,7 +76,7 @@ export class QueueMembershipApi {
   /** Resolves to whether the worker was a member. */
   async leave(context: RequestContext, worker: QueueWorker): Promise<boolean> {
     this.authorize(context, worker);
-    return this.#options.coordinator
+    return this.#options.groupCoordinators
       .shardFor(worker.queue)
       .share.leave(worker.queue, worker.memberId);
   }
@@ -92,9 +92,9 @@ export class QueueMembershipApi {
     { queue, memberId, clientId }: WorkerHeartbeat,
     { topics, mayJoin }: WorkerSubscription,
   ): Promise<WorkerAssignment> {
-    const { admission, coordinator, metadata } = this.#options;
+    const { admission, groupCoordinators, metadata } = this.#options;
     const settings = metadata.image.queues.get(queue)?.settings ?? defaultQueueSettings;
-    const assigned = await coordinator.shardFor(queue).share.heartbeat(
+    const assigned = await groupCoordinators.shardFor(queue).share.heartbeat(
       queue,
       {
         memberId,

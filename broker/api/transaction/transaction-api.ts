@@ -16,7 +16,7 @@ import {
   requireLoaded,
   waitForLatestMetadata,
 } from '../../cluster/metadata-source.ts';
-import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import { compilePattern } from '../../coordinator/group/patterns.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import {
@@ -34,10 +34,10 @@ import {
   partitionParticipant,
 } from '../../coordinator/transaction/participant-host.ts';
 import type {
-  TransactionCoordinator,
+  TransactionCoordinators,
   TransactionPage,
   TransactionPageRequest,
-} from '../../coordinator/transaction/transaction-coordinator.ts';
+} from '../../coordinator/transaction/transaction-coordinators.ts';
 import {
   type TransactionShard,
   transactionalIdError,
@@ -52,8 +52,8 @@ import type { RequestContext } from '../request.ts';
 
 export interface TransactionApiOptions {
   readonly admission: Admission;
-  readonly transactions: TransactionCoordinator;
-  readonly coordinator: GroupCoordinator;
+  readonly transactions: TransactionCoordinators;
+  readonly groupCoordinators: GroupCoordinators;
   readonly metadata: MetadataSource;
   readonly controller: ControllerGateway;
   readonly clock: Clock;
@@ -135,7 +135,7 @@ export class TransactionApi {
     checkGroupName(group);
     this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
     // Creates `__groups` if needed, because a participant that is not in the metadata gets no marker.
-    await this.#options.coordinator.find(group);
+    await this.#options.groupCoordinators.find(group);
     await this.#add(shard, request, [{ kind: 'group', key: group }]);
   }
 

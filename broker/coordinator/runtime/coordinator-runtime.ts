@@ -41,7 +41,7 @@ import {
 import { type UnreadableRecord } from './unreadable-records.ts';
 
 /** What every coordinator needs from its broker. */
-export interface CoordinatorOptions {
+export interface CoordinatorRuntimeOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -88,7 +88,7 @@ export interface UnreadableReport {
 }
 
 /** Any of the coordinators, as operators see it. */
-export type AnyCoordinator = Pick<
+export type AnyCoordinators = Pick<
   CoordinatorRuntime<never>,
   'topicName' | 'failures' | 'listUnreadable' | 'repair'
 >;
@@ -119,7 +119,7 @@ export function internalTopic(
 
 export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>> {
   readonly #definition: CoordinatorDefinition<Shard>;
-  readonly #options: CoordinatorOptions;
+  readonly #options: CoordinatorRuntimeOptions;
   readonly #shards = new Map<Partition, { readonly epoch: LeaderEpoch; readonly shard: Shard }>();
   /** Why the latest load of a shard failed. It stays set while the load is retried. */
   readonly #failures = new Map<Partition, CoordinatorFailure>();
@@ -133,7 +133,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   #isTickScheduled = false;
   #isClosed = false;
 
-  constructor(definition: CoordinatorDefinition<Shard>, options: CoordinatorOptions) {
+  constructor(definition: CoordinatorDefinition<Shard>, options: CoordinatorRuntimeOptions) {
     this.#definition = definition;
     this.#options = options;
     this.#logOnce = new RateLimitedLogger(options.logger, options.clock, {

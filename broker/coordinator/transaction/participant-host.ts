@@ -16,7 +16,7 @@ import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import type { OpenTransaction } from '../../storage/core/transaction-index.ts';
 import { type PartitionKey, parsePartitionKey, partitionKey } from '../group/core/group-state.ts';
-import type { GroupCoordinator } from '../group/group-coordinator.ts';
+import type { GroupCoordinators } from '../group/group-coordinators.ts';
 import type { Participant, ParticipantKind, ProducerIdentity } from './core/transaction-state.ts';
 import { transactionCallTimeoutMs } from './methods.ts';
 
@@ -125,7 +125,7 @@ function toUnresolved(open: OpenTransaction): UnresolvedWrites {
   };
 }
 
-export function groupHost(groups: GroupCoordinator, image: () => MetadataImage): ParticipantHost {
+export function groupHost(groups: GroupCoordinators, image: () => MetadataImage): ParticipantHost {
   return {
     locate(group) {
       const topic = topicNamed(image(), groupsTopic);

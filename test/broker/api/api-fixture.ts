@@ -16,7 +16,7 @@ import { BrokerCalls } from '../../../broker/cluster/broker-calls.ts';
 import { ControllerClient } from '../../../broker/cluster/controller-client.ts';
 import type { ControllerGateway } from '../../../broker/cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../../broker/cluster/metadata-source.ts';
-import type { GroupCoordinator } from '../../../broker/coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../../../broker/coordinator/group/group-coordinators.ts';
 import { registerGrpcServices } from '../../../broker/listeners/grpc/grpc-listener.ts';
 import type { Partition } from '../../../broker/replication/partition.ts';
 import { AccessControl } from '../../../broker/security/access-control.ts';
@@ -65,13 +65,13 @@ export function serveApi(
       () => emptyImage,
       () => undefined,
     ),
-    coordinator: undefined as never,
+    groupCoordinators: undefined as never,
     transactions: undefined as never,
     storage: () => undefined,
     settings: [],
     backups: { status: undefined } as never,
-    lockCoordinator: undefined as never,
-    queueCoordinator: undefined as never,
+    lockCoordinators: undefined as never,
+    queueCoordinators: undefined as never,
     logger: silentLogger,
     random: new SeededRandom(1),
     agent: undefined as never,
@@ -117,8 +117,8 @@ export function singlePartition(
 export async function serveGroups(shard: object, image: MetadataImage) {
   const metadata = new FakeMetadata();
   metadata.image = image;
-  const coordinator = { shardFor: () => shard } as unknown as GroupCoordinator;
-  const rpc = apiFixture({ metadata, coordinator });
+  const groupCoordinators = { shardFor: () => shard } as unknown as GroupCoordinators;
+  const rpc = apiFixture({ metadata, groupCoordinators });
   onTestFinished(() => rpc.close());
   return { rpc, channel: await rpc.start() };
 }

@@ -5,7 +5,7 @@ import {
   type PartitionKey,
   partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
-import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
+import type { GroupCoordinators } from '../../../../broker/coordinator/group/group-coordinators.ts';
 import type { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { emptyImage, type MetadataImage } from '../../../../proto/metadata/image.ts';
@@ -40,9 +40,9 @@ function joined(image: MetadataImage = emptyImage) {
       return owned.isAccepted;
     },
   } as unknown as GroupShard;
-  const coordinator = { shardFor: () => shard } as unknown as GroupCoordinator;
+  const groupCoordinators = { shardFor: () => shard } as unknown as GroupCoordinators;
   const session = new MemberStream(stream, {
-    coordinator,
+    groupCoordinators,
     metadata: { image, isStale: false },
     principal: 'anonymous',
     authorize: () => undefined,

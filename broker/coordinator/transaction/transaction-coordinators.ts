@@ -18,8 +18,8 @@ import type { ControllerClient } from '../../cluster/controller-client.ts';
 import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
 import {
-  type CoordinatorOptions,
   CoordinatorRuntime,
+  type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
 import type { ShardOptions } from '../runtime/coordinator-shard.ts';
@@ -34,7 +34,7 @@ import {
   TransactionShard,
 } from './transaction-shard.ts';
 
-export interface TransactionCoordinatorOptions extends CoordinatorOptions {
+export interface TransactionCoordinatorsOptions extends CoordinatorRuntimeOptions {
   readonly calls: BrokerCalls;
   readonly hosts: ParticipantHosts;
   readonly controller: Pick<ControllerClient, 'allocateProducerIds' | 'reportHangingTransaction'>;
@@ -67,18 +67,18 @@ const topic = internalTopic(transactionsTopic, transactionShardCount, 4 * 1024 *
 const maxExpiryIntervalMs = 60_000;
 const defaultHangingCheckMs = 5_000;
 
-export class TransactionCoordinator {
+export class TransactionCoordinators {
   readonly runtime: CoordinatorRuntime<TransactionShard>;
   readonly guard: ParticipantGuard;
   readonly maxTimeoutMs: number;
-  readonly #options: TransactionCoordinatorOptions;
+  readonly #options: TransactionCoordinatorsOptions;
   readonly #producerIds: ProducerIdAllocator;
   readonly #counters: TransactionCounters = { committed: 0, aborted: 0, timedOut: 0, hanging: 0 };
   readonly #unwatchImage: () => void;
   #resolver: HangingResolver | undefined;
   #lastExpiryMs = 0;
 
-  constructor(options: TransactionCoordinatorOptions) {
+  constructor(options: TransactionCoordinatorsOptions) {
     this.#options = options;
     this.maxTimeoutMs = options.maxTimeoutMs;
     this.#producerIds = new ProducerIdAllocator(options.controller);

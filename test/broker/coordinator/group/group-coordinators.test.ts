@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createGroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
+import { createGroupCoordinators } from '../../../../broker/coordinator/group/group-coordinators.ts';
 import type { ReplicaManager } from '../../../../broker/replication/replica-manager.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
@@ -34,7 +34,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
   const time = new VirtualTime();
   const watching = new Set<() => void>();
   const calls = { created: 0 };
-  const coordinator = createGroupCoordinator({
+  const coordinators = createGroupCoordinators({
     statePools: createStatePools(),
     nodeId: nodeId(1),
     clock: time.clockFor('node'),
@@ -49,35 +49,35 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
     offsetsRetentionMs: -1,
     expiryTime: () => time.clock.wall(),
   });
-  return { time, watching, coordinator, calls };
+  return { time, watching, coordinators, calls };
 }
 
 describe('group coordinator', () => {
   it('leaves no metadata listener behind after waiting in vain for __groups to appear', async () => {
-    const { time, watching, coordinator } = createCoordinator(noReplicas);
-    const found = coordinator.find('billing');
+    const { time, watching, coordinators } = createCoordinator(noReplicas);
+    const found = coordinators.find('billing');
     await expect(time.complete(found, 60_000)).rejects.toMatchObject({
       code: 'LEADER_NOT_AVAILABLE',
     });
-    coordinator.close();
+    coordinators.close();
     expect(watching.size).toBe(0);
   });
 
   it('returns a retriable error and does not create __groups before the broker has registered', async () => {
-    const { time, coordinator, calls } = createCoordinator(undefined);
+    const { time, coordinators, calls } = createCoordinator(undefined);
     const unavailable = { code: 'LEADER_NOT_AVAILABLE', retriable: true };
-    await expect(time.complete(coordinator.find('billing'), 60_000)).rejects.toMatchObject(
+    await expect(time.complete(coordinators.find('billing'), 60_000)).rejects.toMatchObject(
       unavailable,
     );
-    expect(() => coordinator.shards()).toThrow(expect.objectContaining(unavailable));
+    expect(() => coordinators.shards()).toThrow(expect.objectContaining(unavailable));
     expect(calls.created).toBe(0);
-    coordinator.close();
+    coordinators.close();
   });
 
   it('returns COORDINATOR_LOADING while its replica opens, and names the leader if that is another broker', () => {
     const shardLedBy = (leader: number) => () => {
-      const { coordinator } = createCoordinator(noReplicas, ledBy(leader));
-      coordinator.shardFor('billing');
+      const { coordinators } = createCoordinator(noReplicas, ledBy(leader));
+      coordinators.shardFor('billing');
     };
     expect(shardLedBy(1)).toThrow(expect.objectContaining({ code: 'COORDINATOR_LOADING' }));
     expect(shardLedBy(2)).toThrow(
@@ -98,7 +98,7 @@ describe('group coordinator', () => {
     const image = ledBy(1);
     const table = { find: () => driver, settled: () => Promise.resolve() };
     let onImage = (): void => {};
-    const coordinator = createGroupCoordinator({
+    const coordinators = createGroupCoordinators({
       statePools: createStatePools(),
       ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
       expiryTime: () => world.clock.wall(),
@@ -118,27 +118,27 @@ describe('group coordinator', () => {
       await world.settle();
     };
     await lead(1, 1);
-    await world.run(coordinator.shardFor('g').commit('g', commitRequest('', -1, 7)));
+    await world.run(coordinators.shardFor('g').commit('g', commitRequest('', -1, 7)));
     const committed = () =>
-      world.run(coordinator.shardFor('g').read('g', (group) => group?.offsets.get(key)?.offset));
-    return { world, coordinator, lead, committed };
+      world.run(coordinators.shardFor('g').read('g', (group) => group?.offsets.get(key)?.offset));
+    return { world, coordinators, lead, committed };
   }
 
   it('disconnects members on losing leadership, and reloads offsets on regaining it', async () => {
-    const { coordinator, lead, committed } = await activeCoordinator();
+    const { coordinators, lead, committed } = await activeCoordinator();
     const connection = new FakeConnection();
-    coordinator.shardFor('g').join('g', joinRequest('m1', ['a']), connection);
+    coordinators.shardFor('g').join('g', joinRequest('m1', ['a']), connection);
     await lead(2, 2);
     expect(connection.ended).toMatchObject({ code: 'NOT_COORDINATOR' });
     await lead(1, 3);
-    expect(coordinator.shards()).toHaveLength(1);
+    expect(coordinators.shards()).toHaveLength(1);
     expect(await committed()).toBe(7);
   });
 
   it('returns COORDINATOR_LOADING until the whole inherited log is committed', async () => {
-    const { world, coordinator, lead, committed } = await activeCoordinator();
+    const { world, coordinators, lead, committed } = await activeCoordinator();
     await lead(1, 2, nodes(1, 2));
-    coordinator
+    coordinators
       .shardFor('g')
       .commit('g', commitRequest('', -1, 8))
       .catch(() => undefined);
@@ -146,7 +146,7 @@ describe('group coordinator', () => {
     await lead(1, 3, nodes(1, 2));
     const loading = { code: 'COORDINATOR_LOADING' };
     await expect(committed()).rejects.toMatchObject(loading);
-    expect(() => coordinator.shards()).toThrow(expect.objectContaining(loading));
+    expect(() => coordinators.shards()).toThrow(expect.objectContaining(loading));
     await lead(1, 4);
     expect(await committed()).toBe(8);
   });
@@ -155,10 +155,10 @@ describe('group coordinator', () => {
     ['is too large', { metadata: 'x'.repeat(9 * 2 ** 20) }, /at most 8388608/],
     ['could not be read back', { committedAtMs: -1 }, /committed_at_ms/],
   ])('rejects a commit that %s, and keeps serving', async (_, change, message) => {
-    const { world, coordinator, lead, committed } = await activeCoordinator();
+    const { world, coordinators, lead, committed } = await activeCoordinator();
     const commit = commitRequest('', -1, 8);
     const offsets = commit.offsets.map((entry) => ({ ...entry, ...change }));
-    const failed = coordinator.shardFor('g').commit('g', { ...commit, offsets });
+    const failed = coordinators.shardFor('g').commit('g', { ...commit, offsets });
     await expect(world.run(failed)).rejects.toThrow(message);
     expect(await committed()).toBe(7);
     await lead(1, 2);
@@ -166,14 +166,14 @@ describe('group coordinator', () => {
   });
 
   it('reloads without a decision that it has applied but cannot store', async () => {
-    const { world, coordinator, committed } = await activeCoordinator();
+    const { world, coordinators, committed } = await activeCoordinator();
     const connection = new FakeConnection();
     const request = { ...joinRequest('m1', ['a']), sessionTimeoutMs: Number.NaN };
-    coordinator.shardFor('g').join('g', request, connection);
+    coordinators.shardFor('g').join('g', request, connection);
     await world.settle(1_000);
     expect(connection.ended).toMatchObject({ code: 'NOT_COORDINATOR' });
     expect(await committed()).toBe(7);
-    expect([...coordinator.shardFor('g').peekAll()][0]?.members.size).toBe(0);
+    expect([...coordinators.shardFor('g').peekAll()][0]?.members.size).toBe(0);
   });
 
   it('logs corruption once, with recovery steps, however often the load is retried', async () => {

@@ -1,17 +1,17 @@
 /** The consumer group coordinator: the coordinator runtime on `__groups`, keyed by group name. */
 import { groupShardCount, groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import {
-  type CoordinatorOptions,
   CoordinatorRuntime,
+  type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
 import { GroupShard } from './group-shard.ts';
 import { PatternMatcher } from './patterns.ts';
 import { findTopicChange } from './subscriptions.ts';
 
-export type GroupCoordinator = CoordinatorRuntime<GroupShard>;
+export type GroupCoordinators = CoordinatorRuntime<GroupShard>;
 
-export interface GroupCoordinatorOptions extends CoordinatorOptions {
+export interface GroupCoordinatorsOptions extends CoordinatorRuntimeOptions {
   /** How long an empty group keeps its offsets. Negative keeps them forever. */
   readonly offsetsRetentionMs: number;
   /** The wall-clock time that offset expiry compares with, in milliseconds since the Unix epoch. */
@@ -23,12 +23,12 @@ export interface GroupCoordinatorOptions extends CoordinatorOptions {
 const topic = internalTopic(groupsTopic, groupShardCount, 16 * 1024 * 1024);
 const maxExpiryIntervalMs = 60_000;
 
-export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupCoordinator {
+export function createGroupCoordinators(options: GroupCoordinatorsOptions): GroupCoordinators {
   const { clock, image, logger, busyBytes, offsetsRetentionMs: retentionMs } = options;
   const expiryIntervalMs = Math.min(maxExpiryIntervalMs, retentionMs / 4);
   const patterns = new PatternMatcher(clock, image);
   let lastExpiryMs = 0;
-  const runtime: GroupCoordinator = new CoordinatorRuntime(
+  const runtime: GroupCoordinators = new CoordinatorRuntime(
     {
       topic,
       stateKind: 'groups',
@@ -52,7 +52,7 @@ export function createGroupCoordinator(options: GroupCoordinatorOptions): GroupC
   return runtime;
 }
 
-function* subscribedPatterns(runtime: GroupCoordinator): Iterable<string> {
+function* subscribedPatterns(runtime: GroupCoordinators): Iterable<string> {
   for (const shard of runtime.readyShards())
     for (const { members } of shard.peekAll())
       for (const { subscription } of members.values()) yield subscription.pattern;

@@ -7,17 +7,17 @@ import type { LockGuard } from '../../../proto/model/locks.ts';
 import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
-  type CoordinatorOptions,
   CoordinatorRuntime,
+  type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
 import { lockShardCount } from './core/lock-table.ts';
 import { LockShard, type LockShardOptions } from './lock-shard.ts';
 
-export type LockCoordinator = CoordinatorRuntime<LockShard>;
+export type LockCoordinators = CoordinatorRuntime<LockShard>;
 
-interface LockCoordinatorOptions
-  extends CoordinatorOptions,
+interface LockCoordinatorsOptions
+  extends CoordinatorRuntimeOptions,
     Pick<LockShardOptions, 'brokerLeaseMs' | 'counters'> {
   readonly calls: BrokerCalls;
 }
@@ -32,7 +32,7 @@ const topic = {
   config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
 };
 
-export function createLockCoordinator(options: LockCoordinatorOptions): LockCoordinator {
+export function createLockCoordinators(options: LockCoordinatorsOptions): LockCoordinators {
   const { brokerLeaseMs, counters, calls } = options;
   const epochBase = (): number => lockEpochBase(options.image());
   const runtime = new CoordinatorRuntime(

@@ -11,8 +11,8 @@ import type { Random } from '../../proto/runtime/random.ts';
 import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import {
-  type CoordinatorOptions,
   CoordinatorRuntime,
+  type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../coordinator/runtime/coordinator-runtime.ts';
 import { CoordinatorShard, type ShardOptions } from '../coordinator/runtime/coordinator-shard.ts';
@@ -33,9 +33,9 @@ import {
 } from './core/share-store.ts';
 import { queueMachine } from './queue-machine.ts';
 
-export type QueueCoordinator = CoordinatorRuntime<QueueShard>;
+export type QueueCoordinators = CoordinatorRuntime<QueueShard>;
 
-interface QueueCoordinatorOptions extends CoordinatorOptions {
+interface QueueCoordinatorsOptions extends CoordinatorRuntimeOptions {
   readonly calls: BrokerCalls;
   readonly random: Random;
 }
@@ -50,7 +50,7 @@ const topic = {
   config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
 };
 
-export function createQueueCoordinator(options: QueueCoordinatorOptions): QueueCoordinator {
+export function createQueueCoordinators(options: QueueCoordinatorsOptions): QueueCoordinators {
   const { calls, random, image } = options;
   const runtime = new CoordinatorRuntime(
     { topic, stateKind: 'queues', createShard: (shard) => new QueueShard(shard, image) },
