@@ -27,8 +27,8 @@ import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
+import type { GroupCoordinator } from '../coordinator/group/group-coordinator.ts';
 import type { GroupCoordinators } from '../coordinator/group/group-coordinators.ts';
-import type { GroupShard } from '../coordinator/group/group-shard.ts';
 import type { QueueCoordinators } from '../queue/queue-coordinators.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import type { RemoteTier } from '../replication/remote-tier.ts';
@@ -44,8 +44,8 @@ export interface LeaderBackupsOptions {
   /** Undefined if the broker has no bucket. */
   readonly ownership: Ownership | undefined;
   readonly retentionMs: number;
-  readonly groups: Pick<GroupCoordinators, 'shardAt'>;
-  readonly queues: Pick<QueueCoordinators, 'shardAt'>;
+  readonly groups: Pick<GroupCoordinators, 'at'>;
+  readonly queues: Pick<QueueCoordinators, 'at'>;
   findReplica(key: TopicIdPartition): Partition | undefined;
 }
 
@@ -70,16 +70,16 @@ const longPollMs = 1_000;
 export class LeaderBackups {
   readonly #options: LeaderBackupsOptions;
   readonly #slots = new CopySlots();
-  readonly #shardCopies = new Semaphore(4);
+  readonly #stateCopies = new Semaphore(4);
   readonly #jobs = new WeakMap<Partition, CopyJob>();
   /** The last page of each coordinator, and its log end before that was read. */
-  readonly #shardPages = new WeakMap<Leadership, { readonly page: string; readonly end: Offset }>();
+  readonly #statePages = new WeakMap<Leadership, { readonly page: string; readonly end: Offset }>();
 
   constructor(options: LeaderBackupsOptions) {
     this.#options = options;
     const { calls } = options;
     calls.handle(brokerMethods.readLogBounds, (key) => this.#readBounds(key).catch(rethrow));
-    calls.handle(brokerMethods.copyShard, (request) => this.#copyShard(request).catch(rethrow));
+    calls.handle(brokerMethods.copyState, (request) => this.#copyState(request).catch(rethrow));
     calls.handle(brokerMethods.storeLog, (request) => this.#storeLog(request).catch(rethrow));
   }
 
@@ -109,24 +109,24 @@ export class LeaderBackups {
     return { startOffset: replica.logStartOffset, endOffset: replica.logEndOffset };
   }
 
-  async #copyShard(request: CopyShardRequest): Promise<{ readonly page: string }> {
+  async #copyState(request: CopyShardRequest): Promise<{ readonly page: string }> {
     const { topic, partition, previous } = request;
     const { metadata, groups, queues, clock } = this.#options;
     const { bucket } = await this.#ownership(request.bucketId);
     const topicId = topicNamed(metadata.image, topic)?.topicId;
     const { replica, leadership } = this.#lead(topicId && { topicId, partition });
-    const last = this.#shardPages.get(leadership);
+    const last = this.#statePages.get(leadership);
     const end = replica.logEndOffset;
     if (last?.page === previous && last.end === end && replica.hasValidLease()) return last;
-    const page = await this.#shardCopies.run(async () => {
+    const page = await this.#stateCopies.run(async () => {
       const copy: ProgressCopy =
         topic === groupsTopic
-          ? { offsets: await copyOffsets(groups.shardAt(partition), clock), shares: [], blocks: [] }
-          : { offsets: [], ...(await queues.shardAt(partition).readAll()) };
+          ? { offsets: await copyOffsets(groups.at(partition), clock), shares: [], blocks: [] }
+          : { offsets: [], ...(await queues.at(partition).readAll()) };
       const isEmpty = copy.offsets.length + copy.shares.length === 0;
       return isEmpty ? '' : bucket.writePage(ProgressCopy, copy, request);
     });
-    this.#shardPages.set(leadership, { page, end });
+    this.#statePages.set(leadership, { page, end });
     return { page };
   }
 
@@ -236,9 +236,9 @@ function describeInstability(replica: Partition, end: Offset): string {
     : `the transaction at offset ${replica.lastStableOffset}`;
 }
 
-/** Takes references to a shard's offsets, and converts them in slices. */
-async function copyOffsets(shard: GroupShard, clock: Clock): Promise<OffsetCopy[]> {
-  const groups = await shard.readAll(({ group, owner, offsets }) => ({
+/** Takes references to a coordinator's offsets, and converts them in slices. */
+async function copyOffsets(coordinator: GroupCoordinator, clock: Clock): Promise<OffsetCopy[]> {
+  const groups = await coordinator.readAll(({ group, owner, offsets }) => ({
     group,
     owner,
     entries: [...offsets],

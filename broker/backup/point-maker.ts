@@ -104,7 +104,7 @@ export class PointMaker {
   async make(): Promise<MadePoint | undefined> {
     const before = await this.#latestImage();
     const starts = await this.#readBounds(backedUpPartitions(before));
-    const shards = await this.#copyShards(before);
+    const progress = await this.#copyProgress(before);
     const image = await this.#latestImage();
     const partitions = backedUpPartitions(image);
     const ends = await this.#readBounds(partitions);
@@ -114,7 +114,7 @@ export class PointMaker {
       throw new HighwaterError('STALE_METADATA', 'the quorum was recovered');
     for (const hosted of [...coordinatorPartitions(before), ...partitions])
       if (!isSameHistory(hosted, after)) this.#fail(hosted, 'its history has just changed');
-    return this.#failure === undefined ? this.#write(image, shards, ranges) : undefined;
+    return this.#failure === undefined ? this.#write(image, progress, ranges) : undefined;
   }
 
   /** Stores a topic's records without making a point. A restore finds them after those of the last one. */
@@ -143,23 +143,23 @@ export class PointMaker {
     return bounds;
   }
 
-  async #copyShards(image: MetadataImage): Promise<ShardCopy[]> {
+  async #copyProgress(image: MetadataImage): Promise<ShardCopy[]> {
     const { catalog, previous } = this.#options;
-    const shards: ShardCopy[] = [];
+    const copies: ShardCopy[] = [];
     await this.#forEach(coordinatorPartitions(image), async (hosted) => {
       const [topic, { partition, uncleanEpoch = 0 }] = [hosted.topic.name, hosted.partition];
       const last = previous?.root.shards.find(
-        (shard) => shard.topic === topic && shard.partition === partition,
+        (copy) => copy.topic === topic && copy.partition === partition,
       );
-      const { page } = await this.#call(hosted, brokerMethods.copyShard, {
+      const { page } = await this.#call(hosted, brokerMethods.copyState, {
         ...this.#pageTarget(last?.page),
         bucketId: catalog.bucketId,
         topic,
         partition,
       });
-      shards.push({ topic, partition, uncleanEpoch, page });
+      copies.push({ topic, partition, uncleanEpoch, page });
     });
-    return shards;
+    return copies;
   }
 
   async #storeLogs(
@@ -213,7 +213,7 @@ export class PointMaker {
   /** A topic that was deleted before all its records were stored is left out. */
   async #write(
     image: MetadataImage,
-    shards: ShardCopy[],
+    progress: ShardCopy[],
     stored: readonly LogRange[],
   ): Promise<MadePoint> {
     const { bucket, catalog, previous } = this.#options;
@@ -244,7 +244,7 @@ export class PointMaker {
         this.#pageTarget(previous?.root.metadata),
       ),
       logs: await bucket.writePage(LogRanges, logs, this.#pageTarget(previous?.root.logs)),
-      shards,
+      shards: progress,
     };
     const page = await bucket.writePage(PointRoot, root, { sequence: this.#sequence });
     return { page, root, ...indexRanges(logs), lockEpoch: highestLockEpoch(image) };

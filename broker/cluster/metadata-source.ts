@@ -2,7 +2,7 @@ import type { MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, PartitionNumber } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
-import { shardOfKey } from '../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../proto/records/internal-partition.ts';
 import { keepActivity } from '../../proto/runtime/activity.ts';
 import { type Clock, responseDeadline } from '../../proto/runtime/clock.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
@@ -72,7 +72,7 @@ export function brokerShuttingDown(): HighwaterError {
 
 /** The partition of an internal topic that owns `key`, such as a group name. */
 export function coordinatorPartition(key: string, topic: TopicImage): PartitionNumber {
-  return shardOfKey(key, topic.partitions.size);
+  return internalPartition(key, topic.partitions.size);
 }
 
 /** Throws a retriable error until the broker has metadata. An empty image would make everything look missing. */

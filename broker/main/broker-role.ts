@@ -225,13 +225,13 @@ export class BrokerRole {
 
   /** The locks that this broker coordinates. */
   *locks(): Iterable<LockState> {
-    for (const shard of this.#locks?.readyShards() ?? []) yield* shard.peekAll();
+    for (const coordinator of this.#locks?.ready() ?? []) yield* coordinator.peekAll();
   }
 
   /** The consumer groups that this broker coordinates. */
   *groups(): Iterable<GroupState> {
-    for (const shard of this.#groups?.readyShards() ?? [])
-      for (const group of shard.peekAll()) if (groupType(group) !== 'share') yield group;
+    for (const coordinator of this.#groups?.ready() ?? [])
+      for (const group of coordinator.peekAll()) if (groupType(group) !== 'share') yield group;
   }
 
   /** The partitions of queues that this broker leads. */

@@ -138,7 +138,7 @@ function* listPositions(node: NodeView, image: MetadataImage): Steps<Positions> 
   const rows: LagRow[] = [];
   const skipped: string[] = [];
   let remaining = maxPositions;
-  // A copy, because a shard may unload between two steps.
+  // A copy, because a coordinator may unload between two steps.
   for (const state of [...node.groups()]) {
     const { group } = state;
     const positions = remaining > 0 ? snapshotPositions(state, image) : [];

@@ -10,12 +10,12 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
+import { Coordinator, type CoordinatorOptions } from '../coordinator/runtime/coordinator.ts';
 import {
   CoordinatorRuntime,
   type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../coordinator/runtime/coordinator-runtime.ts';
-import { CoordinatorShard, type ShardOptions } from '../coordinator/runtime/coordinator-shard.ts';
 import {
   bytesToOpen,
   copyShares,
@@ -33,7 +33,7 @@ import {
 } from './core/share-store.ts';
 import { queueMachine } from './queue-machine.ts';
 
-export type QueueCoordinators = CoordinatorRuntime<QueueShard>;
+export type QueueCoordinators = CoordinatorRuntime<QueueCoordinator>;
 
 interface QueueCoordinatorsOptions extends CoordinatorRuntimeOptions {
   readonly calls: BrokerCalls;
@@ -53,30 +53,30 @@ const topic = {
 export function createQueueCoordinators(options: QueueCoordinatorsOptions): QueueCoordinators {
   const { calls, random, image } = options;
   const runtime = new CoordinatorRuntime(
-    { topic, stateKind: 'queues', createShard: (shard) => new QueueShard(shard, image) },
+    { topic, stateKind: 'queues', create: (base) => new QueueCoordinator(base, image) },
     options,
   );
-  const shardOf = ({ share }: { readonly share: string }) => runtime.shardFor(queueIdOf(share));
+  const coordinatorOf = ({ share }: { readonly share: string }) => runtime.of(queueIdOf(share));
   calls.handle(brokerMethods.openShare, async (request) =>
-    shardOf(request).open(request, random.uuid()),
+    coordinatorOf(request).open(request, random.uuid()),
   );
   calls.handle(brokerMethods.readShare, async (request) => ({
-    blocks: await shardOf(request).read((store) => readBlocks(store, request)),
+    blocks: await coordinatorOf(request).read((store) => readBlocks(store, request)),
   }));
   calls.handle(brokerMethods.writeShare, async (request) => {
-    const shard = shardOf(request);
-    await shard.change((store) => decideWrite(store, request));
-    return { isFull: shard.isFull(request.share) };
+    const coordinator = coordinatorOf(request);
+    await coordinator.change((store) => decideWrite(store, request));
+    return { isFull: coordinator.isFull(request.share) };
   });
   calls.handle(brokerMethods.replaceShare, async (request) => {
-    await shardOf(request).change((store) => decideReplace(store, request));
+    await coordinatorOf(request).change((store) => decideReplace(store, request));
     return {};
   });
   const listShares = async (queueIds: readonly string[]) => {
     const [first] = queueIds;
     if (first === undefined) return { shares: [] };
     const wanted = new Set(queueIds);
-    return runtime.shardFor(first).read(({ heads }) => ({
+    return runtime.of(first).read(({ heads }) => ({
       shares: [...heads]
         .filter(([share]) => wanted.has(queueIdOf(share)))
         .map(([share, { position }]) => ({ share, position })),
@@ -87,13 +87,13 @@ export function createQueueCoordinators(options: QueueCoordinatorsOptions): Queu
   return runtime;
 }
 
-class QueueShard extends CoordinatorShard<ShareStore, QueueRecord> {
+class QueueCoordinator extends Coordinator<ShareStore, QueueRecord> {
   readonly #image: () => MetadataImage;
   readonly #clock: Clock;
   /** The metadata revision up to which the state of deleted queues and topics has been removed. */
   #collectedRevision: number | undefined;
 
-  constructor(options: ShardOptions, image: () => MetadataImage) {
+  constructor(options: CoordinatorOptions, image: () => MetadataImage) {
     super(queueMachine, options);
     this.#image = image;
     this.#clock = options.clock;

@@ -130,8 +130,8 @@ export class QueueHolds {
     const unreachable: QueueImage[] = [];
     const topics = this.#hostedTopics();
     const queues = new Set(topics.flatMap((topic) => this.#queuesOn(topic)));
-    const byShard = groupBy(queues, ({ queueId }) => coordinatorPartition(queueId, stateTopic));
-    const polls = Array.from(byShard, async ([partition, rest]) => {
+    const byPartition = groupBy(queues, ({ queueId }) => coordinatorPartition(queueId, stateTopic));
+    const polls = Array.from(byPartition, async ([partition, rest]) => {
       while (rest.length > 0) {
         const page = rest.splice(0, queuesPerCall);
         const response = await calls

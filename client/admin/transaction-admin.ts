@@ -56,10 +56,10 @@ export class TransactionAdmin {
 
   /** Lists the transactional IDs, sorted by name. The timeout applies to each request. */
   async list(options: RequestOptions = {}): Promise<TransactionSummary[]> {
-    const first = await this.#listShard(0, options);
+    const first = await this.#listPartition(0, options);
     const others = await Promise.all(
       Array.from({ length: first.partitionCount - 1 }, (_, index) =>
-        this.#listShard(index + 1, options),
+        this.#listPartition(index + 1, options),
       ),
     );
     return [first, ...others]
@@ -104,7 +104,7 @@ export class TransactionAdmin {
     });
   }
 
-  async #listShard(index: number, options: RequestOptions) {
+  async #listPartition(index: number, options: RequestOptions) {
     const { calls } = this.#context;
     const partition = partitionNumber(index);
     const found: TransactionSummary[] = [];

@@ -66,11 +66,11 @@ export class LockAdmin {
   async list(options: RequestOptions = {}): Promise<LockSummary[]> {
     const callLimits = this.#resolve(options);
     const summaries: LockSummary[] = [];
-    for (let shard = 0; shard === 0 || shard < this.#router.shardCount; shard++) {
+    for (let index = 0; index === 0 || index < this.#router.partitionCount; index++) {
       for (let after: string | undefined = ''; after !== undefined; ) {
-        const request: ListLocksRequest = { shard: partitionNumber(shard), after };
+        const request: ListLocksRequest = { shard: partitionNumber(index), after };
         const { locks, hasMore } = await this.#router.call(
-          shard,
+          index,
           lockService.listLocks,
           request,
           callLimits,

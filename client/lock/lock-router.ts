@@ -6,7 +6,7 @@
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { limits } from '../../proto/model/limits.ts';
-import { shardOfKey } from '../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../proto/records/internal-partition.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
@@ -41,7 +41,7 @@ export class LockRouter {
   readonly #context: ClientContext;
   readonly #channels = new Set<PooledChannel>();
   readonly #lookupTimeout = new Backoff(lookupTimeouts);
-  /** Coordinator addresses by shard. Empty before the first lookup. */
+  /** Coordinator addresses by partition of `__locks`. Empty before the first lookup. */
   #addresses: readonly string[] = [];
   #lookup: Promise<void> | undefined;
   #lookupCount = 0;
@@ -51,16 +51,15 @@ export class LockRouter {
   }
 
   /** Known after the first successful call. */
-  get shardCount(): number {
+  get partitionCount(): number {
     return this.#addresses.length;
   }
 
-  /** The last known coordinator of a lock name or shard number, or '' if it had none. */
+  /** The last known coordinator of a lock name or partition number, or '' if it had none. */
   addressOf(target: string | number): string {
-    return (
-      this.#addresses[typeof target === 'number' ? target : shardOfKey(target, this.shardCount)] ??
-      ''
-    );
+    const { length } = this.#addresses;
+    const partition = typeof target === 'number' ? target : internalPartition(target, length);
+    return this.#addresses[partition] ?? '';
   }
 
   /** Updates the coordinators in the background. Calls use the known ones in the meantime. */
@@ -69,8 +68,8 @@ export class LockRouter {
   }
 
   /**
-   * Calls the coordinator of a lock name or shard number, retrying until the deadline. Also returns
-   * when the successful attempt was sent, which is when a lease starts for the client.
+   * Calls the coordinator of a lock name or partition number, retrying until the deadline. Also
+   * returns when the successful attempt was sent, which is when a lease starts for the client.
    */
   call<Request, Response>(
     target: string | number,
@@ -85,7 +84,7 @@ export class LockRouter {
     const startMs = clock.now();
     const attempt = async () => {
       throwIfAborted(signal);
-      if (this.shardCount === 0)
+      if (this.partitionCount === 0)
         await (signal ? raceAbort(this.#lookUp(), signal) : this.#lookUp()).catch(throwLookupError);
       const sentAtMs = clock.now();
       const options = { timeoutMs: timeoutUntil(clock, deadlineMs, attemptMs), signal };

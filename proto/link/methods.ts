@@ -90,7 +90,7 @@ export const brokerMethods = defineMethods('forward', {
   measureDisk: [40, control.MeasureDiskRequest, control.MeasureDiskResponse],
   // From the broker that makes recovery points, and to it.
   readLogBounds: [50, backup.ReadLogBoundsRequest, backup.ReadLogBoundsResponse],
-  copyShard: [51, backup.CopyShardRequest, backup.CopyShardResponse],
+  copyState: [51, backup.CopyShardRequest, backup.CopyShardResponse],
   storeLog: [52, backup.StoreLogRequest, backup.StoreLogResponse],
   requestPoint: [53, backup.RequestPointRequest, admin.CreateRecoveryPointResponse],
 });

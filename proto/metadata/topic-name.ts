@@ -51,10 +51,10 @@ export function isReservedTopicName(name: string): boolean {
 
 /** The internal topic that stores consumer group state. */
 export const groupsTopic = '__groups';
-export const groupShardCount = 16;
+export const groupsTopicPartitions = 16;
 /** The internal topic that stores the state of transactions. */
 export const transactionsTopic = '__transactions';
-export const transactionShardCount = 16;
+export const transactionsTopicPartitions = 16;
 /** The internal topic that stores the holders and waiters of locks. */
 export const locksTopic = '__locks';
 /** The internal topic that stores the delivery state of queues. */

@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { lockShardCount } from '../../broker/coordinator/lock/core/lock-table.ts';
+import { locksTopicPartitions } from '../../broker/coordinator/lock/core/lock-table.ts';
 import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
 import { locksTopic } from '../../proto/metadata/topic-name.ts';
-import { shardOfKey } from '../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../proto/records/internal-partition.ts';
 import { type LockWorkload, startLockWorkload } from '../chaos/workloads/locks.ts';
 import { contendedLock, guardedTopic } from '../support/locks/contender.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
@@ -23,7 +23,7 @@ it('keeps grants linearizable and stale tokens out of the log through pauses, ki
     );
   const awaitProgress = () => awaitCount('fenced', workload.count('fenced') + 8);
   const targets = [
-    { topic: locksTopic, partition: shardOfKey(contendedLock, lockShardCount) },
+    { topic: locksTopic, partition: internalPartition(contendedLock, locksTopicPartitions) },
     { topic: guardedTopic, partition: 0 },
   ];
 

@@ -9,7 +9,7 @@ import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { writers } from '../sim/scenarios/state-quotas.ts';
 import { KafkaTestClient } from '../support/kafka-client.ts';
-import { namesInShard } from '../support/state-pools.ts';
+import { namesInPartition } from '../support/state-pools.ts';
 import { type Shape, shapes, wideTopic } from './state/shapes.ts';
 
 const MiB = 2 ** 20;
@@ -35,9 +35,9 @@ async function startNode() {
   await client.admin.createQueue({ name: 'first', topics: [wideTopic.name] });
   /** Succeeds once every coordinator has loaded. Only the first call adds state. */
   const useCoordinators = async (): Promise<void> => {
-    for (let shard = 0; shard < 16; shard++)
+    for (let partition = 0; partition < 16; partition++)
       for (const kind of ['groups', 'transactions', 'locks'] as const)
-        await writers[kind](client, namesInShard(shard, 'first', 1).join());
+        await writers[kind](client, namesInPartition(partition, 'first', 1).join());
   };
   await useCoordinators();
 
@@ -140,17 +140,17 @@ it('loads every coordinator with a 1 GiB heap when all pools are full', {
   timeout: 1_800_000,
 }, async () => {
   const { node, fill, measure, charges, restart } = await startNode();
-  for (let shard = 0; shard < 16; shard++) {
-    const names = (prefix: string) => namesInShard(shard, prefix, 8_000);
+  for (let partition = 0; partition < 16; partition++) {
+    const names = (prefix: string) => namesInPartition(partition, prefix, 8_000);
     await fill(
-      [shapes.smallGroups, shapes.offsets, shapes.offsets, shapes.offsets][shard] ??
+      [shapes.smallGroups, shapes.offsets, shapes.offsets, shapes.offsets][partition] ??
         shapes.offsetMetadata,
       names('g'),
     );
     // New entries stop at 90%. Only existing groups can take the rest.
     await fill(shapes.moreOffsets, names('g'), 8);
-    await fill(shard < 2 ? shapes.transactionalIds : shapes.participants, names('t'));
-    if (shard < 8) await fill(shapes.lockValues, names('l'));
+    await fill(partition < 2 ? shapes.transactionalIds : shapes.participants, names('t'));
+    if (partition < 8) await fill(shapes.lockValues, names('l'));
   }
   // A queue's pool depends on its random ID, so one refusal does not mean that all are full.
   for (let round = 0; round < 10; round++)

@@ -1,6 +1,6 @@
 import { StatePools } from '../../broker/cluster/state-pools.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
-import { shardOfKey } from '../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../proto/records/internal-partition.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { VirtualTime } from './runtime/virtual-time.ts';
 
@@ -18,9 +18,9 @@ export function withStateQuota(
 }
 
 /** Names that belong to one of 16 coordinator partitions, and so also to one of 8. */
-export function namesInShard(shard: number, prefix: string, count: number): string[] {
+export function namesInPartition(partition: number, prefix: string, count: number): string[] {
   const names: string[] = [];
   for (let at = 0; names.length < count; at++)
-    if (shardOfKey(prefix + at, 16) === shard) names.push(prefix + at);
+    if (internalPartition(prefix + at, 16) === partition) names.push(prefix + at);
   return names;
 }

@@ -1,5 +1,5 @@
 /**
- * Consumer group operations. They validate and authorize a request, then call the group's shard.
+ * Consumer group operations. They validate and authorize a request, then call the group's coordinator.
  */
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
@@ -28,8 +28,8 @@ import {
 } from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
+import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
-import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import type { TransactionClaim } from '../../coordinator/transaction/participant-guard.ts';
 import type { TransactionCoordinators } from '../../coordinator/transaction/transaction-coordinators.ts';
@@ -152,7 +152,7 @@ export class GroupApi {
   /**
    * A description holds a row per partition while it waits for the disk, so few may run at once.
    */
-  readonly #descriptions = new FairQueue<GroupShard>();
+  readonly #descriptions = new FairQueue<GroupCoordinator>();
 
   constructor(options: GroupApiOptions) {
     this.#options = options;
@@ -247,31 +247,26 @@ export class GroupApi {
       if (denial !== undefined) throw failureToError(denial);
     }
     const requested = request.partitions && toPartitionKeys(image, request.partitions);
-    return this.#options.groupCoordinators
-      .shardFor(group)
-      .read(group, (state = emptyGroup(group)) => {
-        const { generation } = state;
-        if (request.generation > generation) {
-          const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
-          throw new HighwaterError('NOT_COORDINATOR', message, { details: { generation } });
-        }
-        const unstable = request.requireStable
-          ? unstablePartitions(state)
-          : new Set<PartitionKey>();
-        return [
-          ...(requested ?? new Set([...committedKeys(image, state), ...unstable])),
-        ].flatMap<GroupOffset>((key) => {
-          const { topicId, partition } = parsePartitionKey(key);
-          const topic = image.topics.get(topicId)?.name ?? '';
-          if (!this.#options.admission.maySeeTopic(context, topic)) return [];
-          if (unstable.has(key))
-            return { topicId, topic, partition, metadata: '', isUnstable: true };
-          const committed = state.offsets.get(key);
-          if (committed === undefined) return [];
-          const { offset, leaderEpoch, metadata } = committed;
-          return { topicId, topic, partition, position: { offset, leaderEpoch }, metadata };
-        });
+    return this.#options.groupCoordinators.of(group).read(group, (state = emptyGroup(group)) => {
+      const { generation } = state;
+      if (request.generation > generation) {
+        const message = `another coordinator has taken over group "${group}": the client has seen generation ${request.generation}, but this broker is at ${generation}`;
+        throw new HighwaterError('NOT_COORDINATOR', message, { details: { generation } });
+      }
+      const unstable = request.requireStable ? unstablePartitions(state) : new Set<PartitionKey>();
+      return [
+        ...(requested ?? new Set([...committedKeys(image, state), ...unstable])),
+      ].flatMap<GroupOffset>((key) => {
+        const { topicId, partition } = parsePartitionKey(key);
+        const topic = image.topics.get(topicId)?.name ?? '';
+        if (!this.#options.admission.maySeeTopic(context, topic)) return [];
+        if (unstable.has(key)) return { topicId, topic, partition, metadata: '', isUnstable: true };
+        const committed = state.offsets.get(key);
+        if (committed === undefined) return [];
+        const { offset, leaderEpoch, metadata } = committed;
+        return { topicId, topic, partition, position: { offset, leaderEpoch }, metadata };
       });
+    });
   }
 
   /** Lists the consumer groups that this broker coordinates and the client may describe. */
@@ -279,7 +274,7 @@ export class GroupApi {
     const { admission, groupCoordinators } = this.#options;
     const omittedPartitions = groupCoordinators.ledElsewhere();
     const lists = await Promise.all(
-      groupCoordinators.shards().map((shard) => shard.readAll(summarizeGroup)),
+      groupCoordinators.all().map((coordinator) => coordinator.readAll(summarizeGroup)),
     );
     const visible = lists
       .flat()
@@ -292,12 +287,13 @@ export class GroupApi {
   async roster(context: RequestContext, group: string): Promise<GroupRoster> {
     const { groupCoordinators, metadata } = this.#options;
     this.#authorize(context, 'describe', group);
-    const shard = groupCoordinators.shardFor(group);
+    const coordinator = groupCoordinators.of(group);
     const isVisible = (topic: string) => this.#options.admission.maySeeTopic(context, topic);
     // All the work precedes the wait for the commit, which can end for many groups in one tick.
-    const roster = await shard.read(
+    const roster = await coordinator.read(
       group,
-      (state) => state && restrictRoster(groupRoster(shard, state, metadata.image), isVisible),
+      (state) =>
+        state && restrictRoster(groupRoster(coordinator, state, metadata.image), isVisible),
     );
     if (roster === undefined || roster.type === 'share') throw unknownGroup(group);
     return roster;
@@ -307,14 +303,14 @@ export class GroupApi {
     const { groupCoordinators, metadata, partitions, clock } = this.#options;
     this.#authorize(context, 'describe', group);
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
-    return this.#descriptions.run(groupCoordinators.shardFor(group), context, async () => {
-      // The shard may have been reloaded while this request was queued.
-      const shard = groupCoordinators.shardFor(group);
-      const snapshot = await shard.read(
+    return this.#descriptions.run(groupCoordinators.of(group), context, async () => {
+      // The coordinator may have been reloaded while this request was queued.
+      const coordinator = groupCoordinators.of(group);
+      const snapshot = await coordinator.read(
         group,
         (state) =>
           state && {
-            ...groupRoster(shard, state, metadata.image),
+            ...groupRoster(coordinator, state, metadata.image),
             positions: snapshotPositions(state, metadata.image),
           },
       );
@@ -337,7 +333,7 @@ export class GroupApi {
     await this.#waitForMarkers(context, group);
     if (this.#completed.has(context, request)) return;
     const existed = await admission.audited(context, 'deleteGroup', request, () =>
-      groupCoordinators.shardFor(group).delete(group),
+      groupCoordinators.of(group).delete(group),
     );
     this.#completed.add(context, request);
     if (!existed) throw unknownGroup(group);
@@ -363,7 +359,7 @@ export class GroupApi {
       context,
       'deleteOffsets',
       { group, partitions: accepted },
-      () => groupCoordinators.shardFor(group).deleteOffsets(group, keys),
+      () => groupCoordinators.of(group).deleteOffsets(group, keys),
     );
     if (errors === undefined) throw unknownGroup(group);
     let next = 0;
@@ -383,7 +379,7 @@ export class GroupApi {
   /** Gives a stopped application's last transaction time to end: its commit precedes its markers. */
   async #waitForMarkers(context: RequestContext, group: string): Promise<void> {
     const { groupCoordinators, clock } = this.#options;
-    await waitUntil(() => !groupCoordinators.shardFor(group).awaitsOnlyMarkers(group), {
+    await waitUntil(() => !groupCoordinators.of(group).awaitsOnlyMarkers(group), {
       clock,
       deadlineMs: Math.min(clock.now() + markerWaitMs, responseDeadline(context, clock)),
       signal: context.signal,
@@ -437,7 +433,7 @@ export class GroupApi {
     const { groupCoordinators, admission } = this.#options;
     const offsets = checked.map(({ entry }) => entry).filter((entry) => entry !== undefined);
     const errors = await groupCoordinators
-      .shardFor(request.group)
+      .of(request.group)
       .commit(
         request.group,
         { ...request, offsets, isRestore: request.owner !== undefined },
@@ -493,7 +489,8 @@ export function groupPage<Summary extends { readonly group: string }>(
 
 /**
  * A native member commits the partitions that it holds, even if their topic was just deleted, so the
- * shard decides. Kafka's commits, which always state an instance ID (if only an empty one), need a lookup.
+ * coordinator decides. Kafka's commits, which always state an instance ID (if only an empty one),
+ * need a lookup.
  */
 function isCheckedByAssignment({ memberId, instanceId }: CommitOffsetsRequest): boolean {
   return memberId !== '' && instanceId === undefined;

@@ -20,7 +20,7 @@ import {
 } from '../../coordinator/group/core/group-state.ts';
 import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
 import { pollEpochs } from '../../coordinator/group/core/polling.ts';
-import type { GroupShard } from '../../coordinator/group/group-shard.ts';
+import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import { classicPartitions } from '../../coordinator/group/subscriptions.ts';
 import { type AssignedPartitions, groupKeysByTopic } from './topic-partitions.ts';
 
@@ -69,7 +69,7 @@ export function summarizeGroup(state: GroupState): GroupSummary {
 }
 
 export function groupRoster(
-  shard: GroupShard,
+  coordinator: GroupCoordinator,
   state: GroupState,
   image: MetadataImage,
 ): GroupRoster {
@@ -79,7 +79,7 @@ export function groupRoster(
     memberId: member.memberId,
     instanceId: member.instanceId,
     clientId: member.clientId,
-    clientHost: member.polling?.clientHost ?? shard.remoteHostOf(group, member.memberId),
+    clientHost: member.polling?.clientHost ?? coordinator.remoteHostOf(group, member.memberId),
     epoch: member.polling?.isAway ? pollEpochs.away : (member.polling?.epoch ?? generation),
     protocol: protocolOf(member),
     subscription: member.subscription,

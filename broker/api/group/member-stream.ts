@@ -1,5 +1,5 @@
 /**
- * Connects one group member's stream to its coordinator shard.
+ * Connects one group member's stream to its coordinator.
  *
  * At most one assignment is buffered for a member that is not reading. Each assignment is complete,
  * so a newer one replaces it. Heartbeats get no response in the meantime.
@@ -9,8 +9,8 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Subscriber } from '../../coordinator/group/core/group-state.ts';
 import type { JoinRequest } from '../../coordinator/group/core/membership.ts';
+import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';
 import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
-import type { GroupShard } from '../../coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../coordinator/group/member-sessions.ts';
 import { checkClientName } from '../admission.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../request.ts';
@@ -51,12 +51,12 @@ export interface MemberStreamOptions extends Pick<MemberConnection, 'clientHost'
 }
 
 interface Membership {
-  readonly shard: GroupShard;
+  readonly coordinator: GroupCoordinator;
   readonly group: string;
   readonly memberId: string;
-  /** The latest ownership report. It is retried with each heartbeat until the shard accepts it. */
-  pendingReport: OwnedPartitions | undefined;
-  /** If set, only the shard may end the stream, because a clean end confirms the leave. */
+  /** The latest ownership report. Each heartbeat retries it until the coordinator accepts it. */
+  pendingReport?: OwnedPartitions | undefined;
+  /** If set, only the coordinator may end the stream, because a clean end confirms the leave. */
   isLeaving: boolean;
 }
 
@@ -95,19 +95,19 @@ export class MemberStream implements StreamSession<MemberRequest> {
     if (request.kind === 'join') return this.#join(request.group, request.join);
     const membership = this.#membership;
     if (membership === undefined) return;
-    const { shard, group, memberId } = membership;
+    const { coordinator, group, memberId } = membership;
     switch (request.kind) {
       case 'owned':
         membership.pendingReport = request;
         return this.#reportOwned(membership);
       case 'heartbeat':
         this.#reportOwned(membership);
-        return shard.heartbeat(group, memberId, () => {
+        return coordinator.heartbeat(group, memberId, () => {
           if (this.#membership === membership && this.#canSend) this.#send({ kind: 'heartbeat' });
         });
       case 'leave':
         membership.isLeaving = true;
-        return shard.leave(group, memberId);
+        return coordinator.leave(group, memberId);
     }
   }
 
@@ -125,7 +125,7 @@ export class MemberStream implements StreamSession<MemberRequest> {
   onClose(): void {
     const membership = this.#membership;
     this.#membership = undefined;
-    membership?.shard.disconnected(membership.group, membership.memberId, this.#connection);
+    membership?.coordinator.disconnected(membership.group, membership.memberId, this.#connection);
   }
 
   #join(group: string, request: JoinRequest): void {
@@ -136,16 +136,16 @@ export class MemberStream implements StreamSession<MemberRequest> {
       checkClientName('member ID', memberId, 0);
       checkClientName('instance ID', request.instanceId, 0);
       checkClientName('client ID', request.clientId, 0);
-      const shard = this.#options.groupCoordinators.shardFor(group);
+      const coordinator = this.#options.groupCoordinators.of(group);
       const topics = [...new Set(subscription.topics)].sort();
       const subscriber = subscription.pattern === '' ? undefined : this.#options.subscriber;
-      shard.join(
+      coordinator.join(
         group,
         { ...request, subscription: { ...subscription, topics, subscriber } },
         this.#connection,
         this.#options.principal,
       );
-      this.#membership = { shard, group, memberId, pendingReport: undefined, isLeaving: false };
+      this.#membership = { coordinator, group, memberId, isLeaving: false };
     } catch (error) {
       this.#stream.cancel(this.#redirectIfStale(HighwaterError.from(error)));
     }
@@ -169,11 +169,11 @@ export class MemberStream implements StreamSession<MemberRequest> {
   }
 
   #reportOwned(membership: Membership): void {
-    const { shard, group, memberId, pendingReport } = membership;
+    const { coordinator, group, memberId, pendingReport } = membership;
     if (pendingReport === undefined) return;
     const { generation } = pendingReport;
     const partitions = toPartitionKeys(this.#options.metadata.image, pendingReport.partitions);
-    if (shard.reportOwned(group, { memberId, generation, partitions }))
+    if (coordinator.reportOwned(group, { memberId, generation, partitions }))
       membership.pendingReport = undefined;
   }
 

@@ -16,7 +16,11 @@ import type {
 } from '../../coordinator/group/core/classic.ts';
 import { maxMembers } from '../../coordinator/group/core/membership.ts';
 import { type Poll, pollEpochs } from '../../coordinator/group/core/polling.ts';
-import type { GroupShard, MemberRef, PollResult } from '../../coordinator/group/group-shard.ts';
+import type {
+  GroupCoordinator,
+  MemberRef,
+  PollResult,
+} from '../../coordinator/group/group-coordinator.ts';
 import { checkClientName, checkGroupName } from '../admission.ts';
 import { type RequestContext, remoteHostOf } from '../request.ts';
 import type { GroupApiOptions } from './group-api.ts';
@@ -61,7 +65,7 @@ export class MembershipApi {
     this.#authorize(context, group);
     // kafkajs reports a crash if it joins during a load, as a cluster's first consumer always would.
     await this.#options.groupCoordinators.waitForLoad(group, context.signal);
-    const { classic } = this.#shard(context, group);
+    const { classic } = this.#coordinator(context, group);
     checkClientName('instance ID', request.instanceId, 0);
     checkClientName('protocol type', request.protocolType, 0);
     const clientId = printableClientId(request.clientId);
@@ -96,12 +100,13 @@ export class MembershipApi {
 
   /** Resolves to a classic member's assignment, once the leader has sent it. */
   async sync(context: RequestContext, group: string, request: ClassicSync): Promise<ClassicView> {
-    return this.#shard(context, group).classic.sync(group, request, this.#classicCaller(context));
+    const { classic } = this.#coordinator(context, group);
+    return classic.sync(group, request, this.#classicCaller(context));
   }
 
   /** Extends a classic member's session. Fails with REBALANCE_IN_PROGRESS if it must rejoin. */
   async heartbeat(context: RequestContext, group: string, sender: ClassicSender): Promise<void> {
-    return this.#shard(context, group).classic.heartbeat(group, sender);
+    return this.#coordinator(context, group).classic.heartbeat(group, sender);
   }
 
   /** Removes members of any protocol. Resolves to one error code per member, undefined on success. */
@@ -115,13 +120,13 @@ export class MembershipApi {
         'INVALID_REQUEST',
         `the request lists ${members.length} members; expected at most ${maxMembers}`,
       );
-    return this.#shard(context, group).removeMembers(group, members);
+    return this.#coordinator(context, group).removeMembers(group, members);
   }
 
   /** Handles a KIP-848 heartbeat. */
   async poll(context: RequestContext, group: string, request: PollRequest): Promise<PollResponse> {
     const { metadata, random } = this.#options;
-    const shard = this.#shard(context, group);
+    const coordinator = this.#coordinator(context, group);
     this.#authorizeTopics(context, request.topics ?? []);
     const memberId =
       request.memberId === '' && request.epoch === pollEpochs.join
@@ -129,7 +134,7 @@ export class MembershipApi {
         : request.memberId;
     checkClientName('member ID', memberId, 1);
     checkClientName('instance ID', request.instanceId, 0);
-    const { assigned, ...result } = await shard.poll(
+    const { assigned, ...result } = await coordinator.poll(
       group,
       {
         ...request,
@@ -166,9 +171,9 @@ export class MembershipApi {
       this.#options.admission.authorize(context, 'describe', { kind: 'topic', name });
   }
 
-  #shard(context: RequestContext, group: string): GroupShard {
+  #coordinator(context: RequestContext, group: string): GroupCoordinator {
     this.#authorize(context, group);
-    return this.#options.groupCoordinators.shardFor(group);
+    return this.#options.groupCoordinators.of(group);
   }
 }
 

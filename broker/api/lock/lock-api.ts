@@ -1,4 +1,4 @@
-/** Lock operations: validation, authorization and routing to the lock's shard. */
+/** Lock operations: validation, authorization and routing to the lock's coordinator. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
@@ -9,14 +9,14 @@ import type { Offset } from '../../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ClaimRef, LockClaimState } from '../../coordinator/lock/core/lock-table.ts';
-import type { LockCoordinators } from '../../coordinator/lock/lock-coordinators.ts';
 import type {
   ClaimRequest,
+  LockCoordinator,
   LockDescription,
   LockPage,
-  LockShard,
   LockWait,
-} from '../../coordinator/lock/lock-shard.ts';
+} from '../../coordinator/lock/lock-coordinator.ts';
+import type { LockCoordinators } from '../../coordinator/lock/lock-coordinators.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import { type Admission, checkClientName } from '../admission.ts';
 import type { OffsetsApi } from '../fetch/offsets-api.ts';
@@ -43,7 +43,7 @@ export class LockApi {
     this.#options = options;
   }
 
-  /** The coordinator of each shard. Needs no permission, because it reveals only broker addresses. */
+  /** The coordinator of each partition. Needs no permission, because it reveals only broker addresses. */
   async findCoordinators(listener?: string): Promise<(CoordinatorAddress | undefined)[]> {
     return this.#options.lockCoordinators.findAll(listener);
   }
@@ -56,9 +56,9 @@ export class LockApi {
     checkLockTerms(request);
     checkClientName('claim ID', request.claimId, 1);
     checkClientName('client ID', request.clientId, 0);
-    const shard = await this.#shardFor(context, 'write', request.name);
+    const coordinator = await this.#coordinatorOf(context, 'write', request.name);
     return this.#options.admission.statePools.whileWaiting(context.principal, 0, () =>
-      shard.acquire(
+      coordinator.acquire(
         { ...request, principal: context.principal.name },
         this.#wait(context, request.maxWaitMs),
       ),
@@ -72,20 +72,20 @@ export class LockApi {
   ): Promise<(Failure | undefined)[]> {
     const { admission, lockCoordinators } = this.#options;
     const failures = new Map<Renewal, Failure>();
-    const byShard = new Map<LockShard, Renewal[]>();
+    const byCoordinator = new Map<LockCoordinator, Renewal[]>();
     for (const lock of locks) {
       try {
         authorizeLock(admission, context, 'write', lock.name);
-        const shard = lockCoordinators.shardFor(lock.name);
-        const batch = byShard.get(shard) ?? [];
+        const coordinator = lockCoordinators.of(lock.name);
+        const batch = byCoordinator.get(coordinator) ?? [];
         batch.push(lock);
-        byShard.set(shard, batch);
+        byCoordinator.set(coordinator, batch);
       } catch (caught) {
         failures.set(lock, errorToFailure(caught));
       }
     }
-    const renewals = Array.from(byShard, async ([shard, batch]) => {
-      const held = await shard.renew(batch).catch(errorToFailure);
+    const renewals = Array.from(byCoordinator, async ([coordinator, batch]) => {
+      const held = await coordinator.renew(batch).catch(errorToFailure);
       for (const [index, lock] of batch.entries()) {
         if (!Array.isArray(held)) failures.set(lock, held);
         else if (!held[index]) failures.set(lock, errorToFailure(lockLost(lock)));
@@ -96,42 +96,42 @@ export class LockApi {
   }
 
   async release(context: RequestContext, claim: ClaimRef): Promise<void> {
-    return (await this.#shardFor(context, 'write', claim.name)).release(claim);
+    return (await this.#coordinatorOf(context, 'write', claim.name)).release(claim);
   }
 
   /** Takes a lock from the holder that has this token. */
   revoke(context: RequestContext, guard: LockGuard): Promise<void> {
     const details = { lock: guard.name, token: String(guard.token) };
     return this.#options.admission.audited(context, 'revokeLock', details, async () =>
-      (await this.#shardFor(context, 'delete', guard.name)).revoke(guard),
+      (await this.#coordinatorOf(context, 'delete', guard.name)).revoke(guard),
     );
   }
 
   async describe(context: RequestContext, name: string): Promise<LockDescription> {
-    return (await this.#shardFor(context, 'describe', name)).describe(name);
+    return (await this.#coordinatorOf(context, 'describe', name)).describe(name);
   }
 
   async watch(
     context: RequestContext,
     request: { readonly name: string; readonly knownToken: bigint; readonly maxWaitMs: number },
   ): Promise<LockClaimState | undefined> {
-    const shard = await this.#shardFor(context, 'describe', request.name);
+    const coordinator = await this.#coordinatorOf(context, 'describe', request.name);
     return this.#options.admission.statePools.whileWaiting(context.principal, 0, () =>
-      shard.watch(request.name, request.knownToken, this.#wait(context, request.maxWaitMs)),
+      coordinator.watch(request.name, request.knownToken, this.#wait(context, request.maxWaitMs)),
     );
   }
 
-  /** Lists the locks of one shard that the client may describe. */
-  async list(context: RequestContext, shard: PartitionNumber, after: string): Promise<LockPage> {
+  /** Lists the locks of one partition of `__locks` that the client may describe. */
+  async list(context: RequestContext, index: PartitionNumber, after: string): Promise<LockPage> {
     const { admission, lockCoordinators } = this.#options;
     const { length } = await this.findCoordinators();
-    if (shard >= length)
+    if (index >= length)
       throw new HighwaterError(
         'INVALID_REQUEST',
-        `invalid lock shard ${shard}; expected 0 to ${length - 1}`,
+        `invalid partition ${index} of __locks; expected 0 to ${length - 1}`,
       );
     return lockCoordinators
-      .shardAt(shard)
+      .at(index)
       .list(
         (name) => name > after && admission.allows(context, 'describe', { kind: 'lock', name }),
       );
@@ -158,15 +158,15 @@ export class LockApi {
     return end.position.offset;
   }
 
-  async #shardFor(
+  async #coordinatorOf(
     context: RequestContext,
     operation: 'write' | 'describe' | 'delete',
     name: string,
-  ): Promise<LockShard> {
+  ): Promise<LockCoordinator> {
     authorizeLock(this.#options.admission, context, operation, name);
     // Creates `__locks` for a simple client that follows redirects instead of finding coordinators.
     await this.findCoordinators();
-    return this.#options.lockCoordinators.shardFor(name);
+    return this.#options.lockCoordinators.of(name);
   }
 
   #wait(context: RequestContext, maxWaitMs: number): LockWait {

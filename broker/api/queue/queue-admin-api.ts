@@ -8,7 +8,7 @@ import { createFailure, type Failure, failureToError } from '../../../proto/mode
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
 import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
-import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { AdminChange } from '../../cluster/controller-gateway.ts';
@@ -185,13 +185,13 @@ export class QueueAdminApi {
     if (topicNamed(metadata.image, groupsTopic) === undefined) await groupCoordinators.findAll();
     const elsewhere = new Set(groupCoordinators.ledElsewhere());
     const summaries = await Promise.all(
-      groupCoordinators.shards().map((shard) => shard.readAll(summarizeGroup)),
+      groupCoordinators.all().map((coordinator) => coordinator.readAll(summarizeGroup)),
     );
     const groups = new Map(summaries.flat().map((summary) => [summary.group, summary]));
     return queues.flatMap(({ name: group }) => {
       const { type = 'share', state = 'empty', members = 0 } = groups.get(group) ?? {};
-      if (type !== 'share' || elsewhere.has(shardOfKey(group, groupCoordinators.partitionCount)))
-        return [];
+      const partition = internalPartition(group, groupCoordinators.partitionCount);
+      if (type !== 'share' || elsewhere.has(partition)) return [];
       return { group, type, protocolType: type, state, members, classicPhase: undefined };
     });
   }
@@ -229,7 +229,7 @@ export class QueueAdminApi {
     const { admission, groupCoordinators } = this.#options;
     authorizeQueue(this.#options, context, 'describe', name);
     await findQueue(this.#options, context, name);
-    const members = await groupCoordinators.shardFor(name).share.members(name);
+    const members = await groupCoordinators.of(name).share.members(name);
     return members.map((member) => ({
       ...member,
       topics: member.topics.filter((topic) => admission.maySeeTopic(context, topic)),
@@ -455,7 +455,7 @@ export class QueueAdminApi {
 
   async #checkNoWorkers(name: string, action: string): Promise<void> {
     const workers = await this.#options.groupCoordinators
-      .shardFor(name)
+      .of(name)
       .read(name, (state) => state?.shareMembers.size ?? 0);
     if (workers > 0)
       throw new HighwaterError(

@@ -77,7 +77,7 @@ export class QueueMembershipApi {
   async leave(context: RequestContext, worker: QueueWorker): Promise<boolean> {
     this.authorize(context, worker);
     return this.#options.groupCoordinators
-      .shardFor(worker.queue)
+      .of(worker.queue)
       .share.leave(worker.queue, worker.memberId);
   }
 
@@ -94,7 +94,7 @@ export class QueueMembershipApi {
   ): Promise<WorkerAssignment> {
     const { admission, groupCoordinators, metadata } = this.#options;
     const settings = metadata.image.queues.get(queue)?.settings ?? defaultQueueSettings;
-    const assigned = await groupCoordinators.shardFor(queue).share.heartbeat(
+    const assigned = await groupCoordinators.of(queue).share.heartbeat(
       queue,
       {
         memberId,

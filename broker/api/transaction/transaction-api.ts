@@ -1,4 +1,4 @@
-/** Transaction operations. They validate and authorize a request, then call the ID's shard. */
+/** Transaction operations. They validate and authorize a request, then call the ID's coordinator. */
 
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { isSystemTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
@@ -33,15 +33,15 @@ import {
   participantPartition,
   partitionParticipant,
 } from '../../coordinator/transaction/participant-host.ts';
+import {
+  type TransactionCoordinator,
+  transactionalIdError,
+} from '../../coordinator/transaction/transaction-coordinator.ts';
 import type {
   TransactionCoordinators,
   TransactionPage,
   TransactionPageRequest,
 } from '../../coordinator/transaction/transaction-coordinators.ts';
-import {
-  type TransactionShard,
-  transactionalIdError,
-} from '../../coordinator/transaction/transaction-shard.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
 import { type Admission, checkClientName, checkGroupName } from '../admission.ts';
@@ -101,7 +101,7 @@ export class TransactionApi {
     transactionalId: string,
     request: Omit<InitRequest, 'owner'>,
   ): Promise<ProducerIdentity> {
-    const shard = this.#shardFor(context, 'write', transactionalId);
+    const coordinator = this.#coordinatorOf(context, 'write', transactionalId);
     const { maxTimeoutMs } = this.#options.transactions;
     checkClientName('producer instance', request.instanceId, 0);
     if (request.timeoutMs < 1 || request.timeoutMs > maxTimeoutMs)
@@ -110,7 +110,7 @@ export class TransactionApi {
         'INVALID_TRANSACTION_TIMEOUT',
         `the timeout is ${request.timeoutMs} ms; expected 1 to ${maxTimeoutMs} (the brokers' transaction-max-timeout-ms)`,
       );
-    return shard.init(transactionalId, { ...request, owner: context.principal.name });
+    return coordinator.init(transactionalId, { ...request, owner: context.principal.name });
   }
 
   /** Adds all partitions to a TV1 transaction or, if any has a failure in the result, none. */
@@ -119,9 +119,9 @@ export class TransactionApi {
     request: TransactionRef & OnConnection,
     partitions: readonly PartitionRef[],
   ): Promise<(Failure | undefined)[]> {
-    const shard = this.#shardFor(context, 'write', request.transactionalId);
+    const coordinator = this.#coordinatorOf(context, 'write', request.transactionalId);
     const found = partitions.map((ref) => this.#toParticipant(context, ref));
-    if (found.every((each) => 'key' in each)) await this.#add(shard, request, found);
+    if (found.every((each) => 'key' in each)) await this.#add(coordinator, request, found);
     return found.map((each) => ('key' in each ? undefined : each));
   }
 
@@ -131,12 +131,12 @@ export class TransactionApi {
     request: TransactionRef & OnConnection,
     group: string,
   ): Promise<void> {
-    const shard = this.#shardFor(context, 'write', request.transactionalId);
+    const coordinator = this.#coordinatorOf(context, 'write', request.transactionalId);
     checkGroupName(group);
     this.#options.admission.authorize(context, 'read', { kind: 'group', name: group });
     // Creates `__groups` if needed, because a participant that is not in the metadata gets no marker.
     await this.#options.groupCoordinators.find(group);
-    await this.#add(shard, request, [{ kind: 'group', key: group }]);
+    await this.#add(coordinator, request, [{ kind: 'group', key: group }]);
   }
 
   /** Commits or aborts. After STALE_CONNECTION, the listener must close the connection. */
@@ -145,27 +145,27 @@ export class TransactionApi {
     request: TransactionRef & EndRequest & Partial<OnConnection>,
   ): Promise<ProducerIdentity> {
     const { transactionalId, bumpsEpoch, connectedMs } = request;
-    const shard = this.#shardFor(context, 'write', transactionalId);
+    const coordinator = this.#coordinatorOf(context, 'write', transactionalId);
     if (!bumpsEpoch && connectedMs !== undefined)
-      shard.checkConnection(transactionalId, connectedMs);
-    return shard.end(transactionalId, request);
+      coordinator.checkConnection(transactionalId, connectedMs);
+    return coordinator.end(transactionalId, request);
   }
 
   /** Aborts transaction `number` of the ID, as its timeout would. */
   async abort(context: RequestContext, transactionalId: string, number: number): Promise<void> {
-    const shard = this.#shardFor(context, 'write', transactionalId);
+    const coordinator = this.#coordinatorOf(context, 'write', transactionalId);
     await this.#options.admission.audited(
       context,
       'abortTransaction',
       { transactionalId, number },
-      () => shard.abort(transactionalId, number),
+      () => coordinator.abort(transactionalId, number),
     );
   }
 
   /** Omits the topics and groups that the principal may not describe. */
   async describe(context: RequestContext, transactionalId: string): Promise<TransactionDetails> {
     const { admission, metadata } = this.#options;
-    const state = await this.#shardFor(context, 'describe', transactionalId).read((states) =>
+    const state = await this.#coordinatorOf(context, 'describe', transactionalId).read((states) =>
       states.get(transactionalId),
     );
     if (state === undefined)
@@ -191,7 +191,7 @@ export class TransactionApi {
     return { ...toListing(transactionalId, state), partitions, groups };
   }
 
-  /** Lists the IDs of one shard that the principal may describe, wherever it is coordinated. */
+  /** Lists the IDs of one partition that the principal may describe, wherever it is coordinated. */
   async list(
     context: RequestContext,
     { partition, after }: TransactionPageRequest,
@@ -227,8 +227,8 @@ export class TransactionApi {
       (isUnfinished(state) && clock.wall() - state.startedAtMs > minDurationMs);
     const slice = new TimeSlice(clock, { maxMs: listSliceMs });
     const listed: TransactionListing[] = [];
-    for (const shard of transactions.runtime.shards())
-      for (const [id, state] of await shard.read((states) => [...states])) {
+    for (const coordinator of transactions.runtime.all())
+      for (const [id, state] of await coordinator.read((states) => [...states])) {
         if (isOldEnough(state) && this.#maySee(context, id) && compiled?.matches(id) !== false)
           listed.push(toListing(id, state));
         if (slice.isExhausted) await slice.yield();
@@ -298,13 +298,13 @@ export class TransactionApi {
   }
 
   async #add(
-    shard: TransactionShard,
+    coordinator: TransactionCoordinator,
     request: TransactionRef & OnConnection,
     participants: readonly Participant[],
   ): Promise<void> {
     const { revision } = this.#options.metadata.image;
-    shard.observeConnection(request.transactionalId, request.connectedMs);
-    await shard.enlist(request.transactionalId, {
+    coordinator.observeConnection(request.transactionalId, request.connectedMs);
+    await coordinator.enlist(request.transactionalId, {
       ...request,
       participants,
       addsParticipant: true,
@@ -328,13 +328,13 @@ export class TransactionApi {
     );
   }
 
-  #shardFor(
+  #coordinatorOf(
     context: RequestContext,
     operation: Operation,
     transactionalId: string,
-  ): TransactionShard {
+  ): TransactionCoordinator {
     authorizeTransaction(this.#options, context, operation, transactionalId);
-    return this.#options.transactions.runtime.shardFor(transactionalId);
+    return this.#options.transactions.runtime.of(transactionalId);
   }
 }
 

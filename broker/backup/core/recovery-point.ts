@@ -34,8 +34,8 @@ export function sequenceOf(name: string): number {
 }
 
 export function pagesOf({ entry, root }: Pick<Point, 'entry' | 'root'>): string[] {
-  const shards = root.shards.map(({ page }) => page).filter((page) => page !== '');
-  return [entry.page, root.metadata, root.logs, ...shards];
+  const progress = root.shards.map(({ page }) => page).filter((page) => page !== '');
+  return [entry.page, root.metadata, root.logs, ...progress];
 }
 
 /** The point's range of a tiered partition, unless that belongs to another archive. */
@@ -114,8 +114,6 @@ export function findLoss(previous: Point, next: Omit<Point, 'entry'>): string | 
 function uncleanEpochs({ root, ranges }: Omit<Point, 'entry'>): Map<string, number> {
   return new Map([
     ...Array.from(ranges, ([key, { uncleanEpoch }]) => [key, uncleanEpoch] as const),
-    ...root.shards.map(
-      (shard) => [`${shard.topic}/${shard.partition}`, shard.uncleanEpoch] as const,
-    ),
+    ...root.shards.map((copy) => [`${copy.topic}/${copy.partition}`, copy.uncleanEpoch] as const),
   ]);
 }

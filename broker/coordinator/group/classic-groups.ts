@@ -1,6 +1,6 @@
 /**
- * Drives the classic groups of one shard. It holds what a failover may lose: the requests that wait
- * for a rebalance, and the timers. Clients repeat those requests at the next coordinator.
+ * Drives the classic groups of one coordinator. It holds what a failover may lose: the requests
+ * that wait for a rebalance, and the timers. Clients repeat those requests at the next coordinator.
  */
 
 import type { HighwaterError } from '../../../proto/model/errors.ts';

@@ -1,5 +1,5 @@
 /**
- * Serves the requests of Kafka's classic protocol in one shard. It answers the members of mixed
+ * Serves the requests of Kafka's classic protocol in one coordinator. It answers the members of mixed
  * groups itself, and passes those of classic groups on to their barrier.
  */
 
@@ -25,7 +25,7 @@ import {
 import type { TopicCatalog } from './core/reconcile.ts';
 import type { GroupHost } from './group-host.ts';
 
-/** Adds the shard's operations on groups whose partitions the coordinator assigns. */
+/** Adds the coordinator's operations on the groups whose partitions it assigns. */
 interface MixedGroupHost extends GroupHost {
   catalog(group: string): TopicCatalog;
   /** Adds or updates a polling member. */

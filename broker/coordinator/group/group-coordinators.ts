@@ -1,26 +1,26 @@
-/** The consumer group coordinator: the coordinator runtime on `__groups`, keyed by group name. */
-import { groupShardCount, groupsTopic } from '../../../proto/metadata/topic-name.ts';
+/** A broker's group coordinators: the coordinator runtime on `__groups`, keyed by group name. */
+import { groupsTopic, groupsTopicPartitions } from '../../../proto/metadata/topic-name.ts';
 import {
   CoordinatorRuntime,
   type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
-import { GroupShard } from './group-shard.ts';
+import { GroupCoordinator } from './group-coordinator.ts';
 import { PatternMatcher } from './patterns.ts';
 import { findTopicChange } from './subscriptions.ts';
 
-export type GroupCoordinators = CoordinatorRuntime<GroupShard>;
+export type GroupCoordinators = CoordinatorRuntime<GroupCoordinator>;
 
 export interface GroupCoordinatorsOptions extends CoordinatorRuntimeOptions {
   /** How long an empty group keeps its offsets. Negative keeps them forever. */
   readonly offsetsRetentionMs: number;
   /** The wall-clock time that offset expiry compares with, in milliseconds since the Unix epoch. */
   readonly expiryTime: () => number;
-  /** Overrides the write backlog at which a shard starts to defer rebalances. */
+  /** Overrides the write backlog at which a coordinator starts to defer rebalances. */
   readonly busyBytes?: number | undefined;
 }
 
-const topic = internalTopic(groupsTopic, groupShardCount, 16 * 1024 * 1024);
+const topic = internalTopic(groupsTopic, groupsTopicPartitions, 16 * 1024 * 1024);
 const maxExpiryIntervalMs = 60_000;
 
 export function createGroupCoordinators(options: GroupCoordinatorsOptions): GroupCoordinators {
@@ -32,19 +32,18 @@ export function createGroupCoordinators(options: GroupCoordinatorsOptions): Grou
     {
       topic,
       stateKind: 'groups',
-      createShard: (shardOptions) =>
-        new GroupShard({ ...shardOptions, image, patterns, logger, busyBytes }),
+      create: (base) => new GroupCoordinator({ ...base, image, patterns, logger, busyBytes }),
       onTopicsChanged(before) {
         const change = findTopicChange(before, image());
         if (change === undefined) return;
-        for (const shard of runtime.readyShards()) shard.topicsChanged(change);
+        for (const coordinator of runtime.ready()) coordinator.topicsChanged(change);
       },
       onTick() {
         patterns.retain(subscribedPatterns(runtime));
         if (retentionMs < 0 || clock.now() - lastExpiryMs < expiryIntervalMs) return;
         lastExpiryMs = clock.now();
         const times = { nowMs: options.expiryTime(), retentionMs };
-        for (const shard of runtime.readyShards()) shard.expireOffsets(times);
+        for (const coordinator of runtime.ready()) coordinator.expireOffsets(times);
       },
     },
     options,
@@ -53,7 +52,7 @@ export function createGroupCoordinators(options: GroupCoordinatorsOptions): Grou
 }
 
 function* subscribedPatterns(runtime: GroupCoordinators): Iterable<string> {
-  for (const shard of runtime.readyShards())
-    for (const { members } of shard.peekAll())
+  for (const coordinator of runtime.ready())
+    for (const { members } of coordinator.peekAll())
       for (const { subscription } of members.values()) yield subscription.pattern;
 }

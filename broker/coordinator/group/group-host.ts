@@ -1,21 +1,21 @@
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { CommitCallback, ShardWriter } from '../runtime/shard-writer.ts';
+import type { CommitCallback, DecisionWriter } from '../runtime/decision-writer.ts';
 import type { GroupRecord, GroupState } from './core/group-state.ts';
 import type { Rejection } from './core/membership.ts';
 import type { GroupQuota } from './group-quota.ts';
 import type { MemberSessions } from './member-sessions.ts';
 
-/** The parts of the shard that classic groups and share groups run on. */
+/** The parts of the coordinator that classic groups and share groups run on. */
 export interface GroupHost {
   readonly groups: ReadonlyMap<string, GroupState>;
   readonly clock: Clock;
   readonly sessions: MemberSessions;
   readonly quota: Pick<GroupQuota, 'fits'>;
   readonly writer: Pick<
-    ShardWriter<GroupRecord>,
+    DecisionWriter<GroupRecord>,
     'isWritable' | 'checkWritable' | 'confirmLeadership'
   >;
-  /** Returns a group, blank if it does not exist. Throws unless the shard can accept a request. */
+  /** Returns a group, blank if it does not exist. Throws unless the coordinator can accept a request. */
   open(group: string): GroupState;
   /** Call it just before writing a request's decision. Throws if the principal has no room for it. */
   charge(group: string, records: readonly GroupRecord[], principal?: string): void;

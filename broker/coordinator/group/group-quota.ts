@@ -1,5 +1,5 @@
 /**
- * Keeps the groups of one shard within their owners' state quotas.
+ * Keeps the groups of one coordinator within their owners' state quotas.
  *
  * A whole group is charged to the last principal whose request made it larger. Nobody can therefore
  * add to another principal's charge, and a group follows an application that changes its credentials.

@@ -1,10 +1,10 @@
 /**
- * Tracks the connection and last activity of each member in one shard. A connection belongs to one
- * member, and a member's newer connection replaces its older one.
+ * Tracks the connection and last activity of each member in one coordinator. A connection belongs
+ * to one member, and a member's newer connection replaces its older one.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { ShardWriter } from '../runtime/shard-writer.ts';
+import type { DecisionWriter } from '../runtime/decision-writer.ts';
 import {
   currentMembers,
   type GroupRecord,
@@ -33,7 +33,7 @@ export interface MemberConnection {
 interface SessionHost {
   readonly groups: ReadonlyMap<string, GroupState>;
   readonly clock: Clock;
-  readonly writer: Pick<ShardWriter<GroupRecord>, 'isWritable' | 'isBusy'>;
+  readonly writer: Pick<DecisionWriter<GroupRecord>, 'isWritable' | 'isBusy'>;
   write(record: GroupRecord): void;
 }
 

@@ -20,8 +20,8 @@ export interface AssignedShareMember extends ShareMember {
 }
 
 /**
- * Drives the share groups of one shard. A share group is in the log only while it has members. Its
- * settings are cluster metadata, and its progress is in `__queues`.
+ * Drives the share groups of one coordinator. A share group is in the log only while it has
+ * members. Its settings are cluster metadata, and its progress is in `__queues`.
  */
 export class ShareGroups {
   readonly #host: GroupHost;

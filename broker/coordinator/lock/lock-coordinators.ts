@@ -1,4 +1,4 @@
-/** The lock coordinator: the coordinator runtime on `__locks`, keyed by lock name. */
+/** A broker's lock coordinators: the coordinator runtime on `__locks`, keyed by lock name. */
 
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { lockEpochBase } from '../../../proto/metadata/image.ts';
@@ -11,14 +11,14 @@ import {
   type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
-import { lockShardCount } from './core/lock-table.ts';
-import { LockShard, type LockShardOptions } from './lock-shard.ts';
+import { locksTopicPartitions } from './core/lock-table.ts';
+import { LockCoordinator, type LockCoordinatorOptions } from './lock-coordinator.ts';
 
-export type LockCoordinators = CoordinatorRuntime<LockShard>;
+export type LockCoordinators = CoordinatorRuntime<LockCoordinator>;
 
 interface LockCoordinatorsOptions
   extends CoordinatorRuntimeOptions,
-    Pick<LockShardOptions, 'brokerLeaseMs' | 'counters'> {
+    Pick<LockCoordinatorOptions, 'brokerLeaseMs' | 'counters'> {
   readonly calls: BrokerCalls;
 }
 
@@ -26,7 +26,7 @@ interface LockCoordinatorsOptions
  * Holders cannot renew while a failover replays the log, so it must stay short: segments are small,
  * and the tombstone that every claim leaves behind is not kept for the usual day.
  */
-const defaults = internalTopic(locksTopic, lockShardCount, 2 * 1024 * 1024);
+const defaults = internalTopic(locksTopic, locksTopicPartitions, 2 * 1024 * 1024);
 const topic = {
   ...defaults,
   config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
@@ -39,13 +39,13 @@ export function createLockCoordinators(options: LockCoordinatorsOptions): LockCo
     {
       topic,
       stateKind: 'locks',
-      createShard: (shard, partition) =>
-        new LockShard({ ...shard, partition, brokerLeaseMs, counters, epochBase }),
+      create: (base, partition) =>
+        new LockCoordinator({ ...base, partition, brokerLeaseMs, counters, epochBase }),
     },
     options,
   );
   calls.handle(brokerMethods.verifyLockToken, async (guard) => {
-    await runtime.shardFor(guard.name).verify(guard);
+    await runtime.of(guard.name).verify(guard);
     return {};
   });
   return runtime;

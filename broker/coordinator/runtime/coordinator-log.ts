@@ -32,7 +32,8 @@ export interface CoordinatorLog {
   load(onRecord: (record: RecordCursor) => void): Promise<void>;
   /**
    * Appends a batch with `acks=all`. If the ISR then shrinks below its minimum, this keeps waiting
-   * instead of failing: a reloaded shard would wait for the same batch, having dropped its clients.
+   * instead of failing: a reloaded coordinator would wait for the same batch, having dropped its
+   * clients.
    */
   append(batch: Buffer, done: (failure: ErrorCode | undefined) => void): void;
 }
@@ -41,7 +42,7 @@ export interface CoordinatorLog {
 export type AppendBlocker = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
 
 const appendTimeoutMs = 10_000;
-/** Bytes per read. Small, because a broker may be loading every shard at once. */
+/** Bytes per read. Small, because a broker may be loading every coordinator at once. */
 const loadSliceBytes = 256 * 1024;
 /** The append size that `blockedBy` tests. Producers leave a full disk with a few bytes free. */
 const probeBytes = 64 * 1024;

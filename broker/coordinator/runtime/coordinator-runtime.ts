@@ -1,7 +1,7 @@
 /**
- * Runs one shard for each partition of an internal topic that this broker leads, and routes keys to
- * shards. A shard is loaded when leadership begins, closed when it ends, and reloaded after a
- * failure.
+ * Runs one coordinator for each partition of an internal topic that this broker leads, and routes
+ * keys to them. A coordinator is loaded when leadership begins, closed when it ends, and reloaded
+ * after a failure.
  */
 
 import { addressDetails, viaListener } from '../../../proto/metadata/broker-addresses.ts';
@@ -22,7 +22,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
-import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
@@ -32,15 +32,11 @@ import type { StatePools } from '../../cluster/state-pools.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import { logName } from '../../storage/log-key.ts';
+import { type Coordinator, type CoordinatorOptions, coordinatorLoading } from './coordinator.ts';
 import { PartitionCoordinatorLog } from './coordinator-log.ts';
-import {
-  type CoordinatorShard,
-  coordinatorLoading,
-  type ShardOptions,
-} from './coordinator-shard.ts';
 import { type UnreadableRecord } from './unreadable-records.ts';
 
-/** What every coordinator needs from its broker. */
+/** What every runtime needs from its broker. */
 export interface CoordinatorRuntimeOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
@@ -55,14 +51,14 @@ export interface CoordinatorRuntimeOptions {
   readonly createTopic: (topic: InternalTopic) => Promise<unknown>;
 }
 
-/** The part that differs between coordinators. */
-export interface CoordinatorDefinition<Shard> {
+/** The part that differs between kinds of coordinator. */
+export interface CoordinatorDefinition<Kind> {
   readonly topic: InternalTopic;
   readonly stateKind: StateKind;
-  createShard(options: ShardOptions, partition: PartitionNumber): Shard;
+  create(options: CoordinatorOptions, partition: PartitionNumber): Kind;
   /** Called after a topic, partition or ACL has changed, with the previous image. */
   onTopicsChanged?(before: MetadataImage): void;
-  /** Called after all shards have ticked. */
+  /** Called after all coordinators have ticked. */
   onTick?(): void;
 }
 
@@ -80,14 +76,14 @@ export interface CoordinatorAddress {
   readonly port: number;
 }
 
-/** The records that keep a shard from loading. */
+/** The records that keep a coordinator from loading. */
 export interface UnreadableReport {
   readonly count: number;
   /** The first `maxListedRecords`. */
   readonly records: readonly UnreadableRecord[];
 }
 
-/** Any of the coordinators, as operators see it. */
+/** The coordinators of any one kind, as operators see it. */
 export type AnyCoordinators = Pick<
   CoordinatorRuntime<never>,
   'topicName' | 'failures' | 'listUnreadable' | 'repair'
@@ -117,11 +113,14 @@ export function internalTopic(
   return { name, partitions, config };
 }
 
-export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>> {
-  readonly #definition: CoordinatorDefinition<Shard>;
+export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
+  readonly #definition: CoordinatorDefinition<Kind>;
   readonly #options: CoordinatorRuntimeOptions;
-  readonly #shards = new Map<Partition, { readonly epoch: LeaderEpoch; readonly shard: Shard }>();
-  /** Why the latest load of a shard failed. It stays set while the load is retried. */
+  readonly #running = new Map<
+    Partition,
+    { readonly epoch: LeaderEpoch; readonly coordinator: Kind }
+  >();
+  /** Why the latest load of a coordinator failed. It stays set while the load is retried. */
   readonly #failures = new Map<Partition, CoordinatorFailure>();
   readonly #watched = new Set<Partition>();
   /** Corruption persists, and the load is retried several times a second. */
@@ -133,7 +132,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   #isTickScheduled = false;
   #isClosed = false;
 
-  constructor(definition: CoordinatorDefinition<Shard>, options: CoordinatorRuntimeOptions) {
+  constructor(definition: CoordinatorDefinition<Kind>, options: CoordinatorRuntimeOptions) {
     this.#definition = definition;
     this.#options = options;
     this.#logOnce = new RateLimitedLogger(options.logger, options.clock, {
@@ -141,7 +140,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       overflow: 'count',
     });
     this.#tick = slicedJob({ clock: options.clock, operation: 'coordinator-timers' }, () =>
-      this.#tickShards(),
+      this.#tickAll(),
     );
     this.#unwatchImage = options.watchImage(() => this.#onImage());
   }
@@ -150,7 +149,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     return this.#definition.topic.name;
   }
 
-  /** The number of shards in the whole cluster. */
+  /** The number of coordinators in the whole cluster. */
   get partitionCount(): number {
     return this.#topic()?.partitions.size ?? this.#definition.topic.partitions;
   }
@@ -188,13 +187,13 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     });
   }
 
-  /** Returns the shard for `key`. Throws COORDINATOR_LOADING, or NOT_COORDINATOR with a hint. */
-  shardFor(key: string): Shard {
-    return this.shardAt(this.#partitionOf(key), `"${key}"`);
+  /** Returns the coordinator for `key`. Throws COORDINATOR_LOADING, or NOT_COORDINATOR with a hint. */
+  of(key: string): Kind {
+    return this.at(this.#partitionOf(key), `"${key}"`);
   }
 
-  /** Like `shardFor`, by partition. `subject` names what the client asked for, in errors. */
-  shardAt(partition: PartitionNumber, subject = `shard ${partition}`): Shard {
+  /** Like `of`, by partition. `subject` names what the client asked for, in errors. */
+  at(partition: PartitionNumber, subject = `partition ${partition}`): Kind {
     const topic = this.#topic();
     if (topic === undefined) {
       const message = `this broker's metadata has no ${this.#definition.topic.name} topic yet`;
@@ -202,8 +201,8 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     }
     const replica = this.#options.replicas()?.find(topic.topicId, partition);
     if (replica !== undefined) this.#reconcile(replica);
-    const shard = replica && this.#shards.get(replica)?.shard;
-    if (shard !== undefined) return shard;
+    const coordinator = replica && this.#running.get(replica)?.coordinator;
+    if (coordinator !== undefined) return coordinator;
     const state = topic.partitions.get(partition);
     // A replica that has yet to apply the metadata is about to lead. One that stepped down is not.
     if (state?.leader === this.#options.nodeId && (replica?.leaderEpoch ?? -1) < state.leaderEpoch)
@@ -218,8 +217,8 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     );
   }
 
-  /** Returns every shard that this broker leads, for listings. Throws if one could be missing. */
-  shards(): Shard[] {
+  /** Returns every coordinator on this broker, for listings. Throws if one could be missing. */
+  all(): Kind[] {
     this.#checkRegistered();
     const topic = this.#topic();
     if (topic === undefined) return [];
@@ -229,13 +228,13 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     const led = partitions.filter(({ leader }) => leader === this.#options.nodeId);
     return led.map(({ partition }) => {
       const replica = this.#options.replicas()?.find(topic.topicId, partition);
-      const shard = replica && this.#shards.get(replica)?.shard;
-      if (shard?.isReady !== true) throw coordinatorLoading();
-      return shard;
+      const coordinator = replica && this.#running.get(replica)?.coordinator;
+      if (coordinator?.isReady !== true) throw coordinatorLoading();
+      return coordinator;
     });
   }
 
-  /** The partitions that `shards` does not cover. */
+  /** The partitions that `all` does not cover. */
   ledElsewhere(): number[] {
     const partitions = Array.from(this.#topic()?.partitions.values() ?? []);
     return partitions
@@ -243,9 +242,10 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
       .map(({ partition }) => partition);
   }
 
-  /** The shards that are serving requests now, for background work. */
-  *readyShards(): Generator<Shard> {
-    for (const { shard } of this.#shards.values()) if (shard.isReady) yield shard;
+  /** The coordinators that are serving requests now, for background work. */
+  *ready(): Generator<Kind> {
+    for (const { coordinator } of this.#running.values())
+      if (coordinator.isReady) yield coordinator;
   }
 
   /** The partitions that this broker leads, but cannot load. */
@@ -253,12 +253,12 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     return [...this.#failures.values()];
   }
 
-  /** Lists what `repair` would discard. Throws unless the shard has loaded, or can be repaired. */
+  /** Lists what `repair` would discard. Throws unless the coordinator has loaded, or can be repaired. */
   listUnreadable(partition: PartitionNumber): UnreadableReport {
     this.#checkRegistered();
     if (this.#topic()?.partitions.has(partition) !== true)
       throw new HighwaterError('INVALID_REQUEST', `${this.topicName}/${partition} does not exist`);
-    const { unreadable, isReady } = this.shardAt(partition, `${this.topicName}/${partition}`);
+    const { unreadable, isReady } = this.at(partition, `${this.topicName}/${partition}`);
     if (isReady) return { count: 0, records: [] };
     if (unreadable !== undefined)
       return { count: unreadable.count, records: unreadable.list(maxListedRecords) };
@@ -270,20 +270,20 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     );
   }
 
-  /** Discards the records that keep a shard from loading, and starts to load it again. */
+  /** Discards the records that keep a coordinator from loading, and starts to load it again. */
   async repair(partition: PartitionNumber): Promise<void> {
-    for (const [replica, { shard }] of [...this.#shards]) {
-      if (replica.partition !== partition || shard.unreadable === undefined) continue;
+    for (const [replica, { coordinator }] of [...this.#running]) {
+      if (replica.partition !== partition || coordinator.unreadable === undefined) continue;
       this.#failures.delete(replica);
-      await shard.discardUnreadable().finally(() => this.#reload(replica, shard));
+      await coordinator.discardUnreadable().finally(() => this.#reload(replica, coordinator));
     }
   }
 
   close(): void {
     this.#isClosed = true;
     this.#unwatchImage();
-    for (const { shard } of this.#shards.values()) shard.close();
-    this.#shards.clear();
+    for (const { coordinator } of this.#running.values()) coordinator.close();
+    this.#running.clear();
   }
 
   #topic(): TopicImage | undefined {
@@ -296,7 +296,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     if (topic === undefined) return true;
     if (topic.partitions.get(partition)?.leader !== this.#options.nodeId) return false;
     const replica = this.#options.replicas()?.find(topic.topicId, partition);
-    return replica === undefined || this.#shards.get(replica)?.shard.isReady !== true;
+    return replica === undefined || this.#running.get(replica)?.coordinator.isReady !== true;
   }
 
   /** Until it has caught up with the metadata, a broker cannot know that a topic does not exist. */
@@ -311,7 +311,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
   }
 
   #partitionOf(key: string): PartitionNumber {
-    return shardOfKey(key, this.partitionCount);
+    return internalPartition(key, this.partitionCount);
   }
 
   #leaderOf(partition: PartitionNumber): BrokerImage | undefined {
@@ -385,26 +385,26 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     replica.onceChanged(onChange);
   }
 
-  /** Closes or loads the replica's shard to match its leadership. */
+  /** Closes or loads the replica's coordinator to match its leadership. */
   #reconcile(replica: Partition): void {
     const epoch = replica.leadership?.epoch;
-    const current = this.#shards.get(replica);
+    const current = this.#running.get(replica);
     if (current?.epoch === epoch) return;
-    this.#shards.delete(replica);
+    this.#running.delete(replica);
     this.#failures.delete(replica);
-    if (current !== undefined) this.#closeShard(current.shard);
+    if (current !== undefined) this.#unload(current.coordinator);
     if (epoch !== undefined && !this.#isClosed) this.#load(replica, epoch);
   }
 
-  #closeShard(shard: Shard): void {
-    shard.close();
-    this.#options.statePools.close(shard.pool);
+  #unload(coordinator: Kind): void {
+    coordinator.close();
+    this.#options.statePools.close(coordinator.pool);
   }
 
   #load(replica: Partition, epoch: LeaderEpoch): void {
     const { clock, logger } = this.#options;
     const { stateKind, topic } = this.#definition;
-    const shard = this.#definition.createShard(
+    const coordinator = this.#definition.create(
       {
         pool: this.#options.statePools.open(
           stateKind,
@@ -414,16 +414,17 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
         log: new PartitionCoordinatorLog(replica, epoch, clock),
         clock,
         onFailed: (cause) =>
-          this.#reloadLater(replica, shard, () => this.#logWriteFailure(replica, cause)),
+          this.#reloadLater(replica, coordinator, () => this.#logWriteFailure(replica, cause)),
       },
       replica.partition,
     );
-    this.#shards.set(replica, { epoch, shard });
-    shard.load().then(
+    this.#running.set(replica, { epoch, coordinator });
+    coordinator.load().then(
       () => {
         // Another attempt would find the same records.
-        if (shard.unreadable !== undefined) this.#reportUnreadable(replica, shard.unreadable.count);
-        if (!shard.isReady) return;
+        if (coordinator.unreadable !== undefined)
+          this.#reportUnreadable(replica, coordinator.unreadable.count);
+        if (!coordinator.isReady) return;
         this.#failures.delete(replica);
         this.#logOnce.reset(logName(replica));
         const fields = { topic: this.#definition.topic.name, partition: replica.partition, epoch };
@@ -434,26 +435,26 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
         );
       },
       (error: unknown) =>
-        this.#reloadLater(replica, shard, () =>
+        this.#reloadLater(replica, coordinator, () =>
           this.#reportLoadError(replica, HighwaterError.from(error)),
         ),
     );
     this.#scheduleTick();
   }
 
-  #reloadLater(replica: Partition, shard: Shard, report: () => void): void {
-    this.#closeShard(shard);
-    if (this.#shards.get(replica)?.shard !== shard) return;
+  #reloadLater(replica: Partition, coordinator: Kind, report: () => void): void {
+    this.#unload(coordinator);
+    if (this.#running.get(replica)?.coordinator !== coordinator) return;
     report();
-    this.#options.clock.after(reloadDelayMs, () => this.#reload(replica, shard));
+    this.#options.clock.after(reloadDelayMs, () => this.#reload(replica, coordinator));
   }
 
-  /** Replaces a shard, unless a change of leadership has already done so. */
-  #reload(replica: Partition, shard: Shard): void {
-    this.#closeShard(shard);
+  /** Replaces a coordinator, unless a change of leadership has already done so. */
+  #reload(replica: Partition, coordinator: Kind): void {
+    this.#unload(coordinator);
     this.#reconcile(replica);
-    const current = this.#shards.get(replica);
-    if (current?.shard === shard) this.#load(replica, current.epoch);
+    const current = this.#running.get(replica);
+    if (current?.coordinator === coordinator) this.#load(replica, current.epoch);
   }
 
   #logWriteFailure({ partition }: Partition, { code, message }: HighwaterError): void {
@@ -492,9 +493,9 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     this.#logOnce.error(event, message, { topicId, partition, cause }, logName(replica));
   }
 
-  *#tickShards(): Steps {
-    for (const shard of this.readyShards()) {
-      shard.tick();
+  *#tickAll(): Steps {
+    for (const coordinator of this.ready()) {
+      coordinator.tick();
       yield 0;
     }
     this.#definition.onTick?.();
@@ -506,7 +507,7 @@ export class CoordinatorRuntime<Shard extends CoordinatorShard<unknown, unknown>
     this.#options.clock.after(tickIntervalMs, () => {
       this.#isTickScheduled = false;
       this.#tick();
-      if (this.#shards.size > 0) this.#scheduleTick();
+      if (this.#running.size > 0) this.#scheduleTick();
     });
   }
 }

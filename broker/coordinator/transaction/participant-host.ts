@@ -132,20 +132,20 @@ export function groupHost(groups: GroupCoordinators, image: () => MetadataImage)
       return topic && { topicId: topic.topicId, partition: coordinatorPartition(group, topic) };
     },
     open(group) {
-      const shard = groups.shardFor(group);
+      const coordinator = groups.of(group);
       return {
-        term: shard,
+        term: coordinator,
         unresolved(producer) {
-          const pending = shard.pendingOffsets(group, producer);
+          const pending = coordinator.pendingOffsets(group, producer);
           return pending && { ...pending.writer, token: pending };
         },
-        applyMarker: (marker) =>
-          shard.endTransaction(group, producerId(marker.producerId), marker.outcome === 'commit'),
+        applyMarker: ({ producerId: id, outcome }) =>
+          coordinator.endTransaction(group, producerId(id), outcome === 'commit'),
       };
     },
     *unresolved() {
-      for (const shard of groups.readyShards())
-        for (const { group, pendingOffsets } of shard.peekAll())
+      for (const coordinator of groups.ready())
+        for (const { group, pendingOffsets } of coordinator.peekAll())
           for (const pending of pendingOffsets.values())
             yield [group, { ...pending.writer, token: pending }];
     },

@@ -9,7 +9,10 @@ import type {
 } from '../../../proto/generated/highwater/v1/transaction.ts';
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
-import { transactionShardCount, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
+import {
+  transactionsTopic,
+  transactionsTopicPartitions,
+} from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
@@ -17,12 +20,12 @@ import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { ControllerClient } from '../../cluster/controller-client.ts';
 import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
+import type { CoordinatorOptions } from '../runtime/coordinator.ts';
 import {
   CoordinatorRuntime,
   type CoordinatorRuntimeOptions,
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
-import type { ShardOptions } from '../runtime/coordinator-shard.ts';
 import { isEnding, isUnfinished, type Participant, toListing } from './core/transaction-state.ts';
 import { HangingResolver } from './hanging-resolver.ts';
 import { participantOf, transactionCallTimeoutMs } from './methods.ts';
@@ -30,9 +33,9 @@ import { ParticipantGuard } from './participant-guard.ts';
 import type { ParticipantHosts } from './participant-host.ts';
 import {
   type MarkerDelivery,
+  TransactionCoordinator,
   type TransactionCounters,
-  TransactionShard,
-} from './transaction-shard.ts';
+} from './transaction-coordinator.ts';
 
 export interface TransactionCoordinatorsOptions extends CoordinatorRuntimeOptions {
   readonly calls: BrokerCalls;
@@ -63,12 +66,12 @@ export type TransactionPage = ListTransactionsResponse;
 /** Keeps a page under 1 MB even with the longest IDs. */
 const pageSize = 3_000;
 /** Segments are small, because every transaction writes three records and a failover replays them. */
-const topic = internalTopic(transactionsTopic, transactionShardCount, 4 * 1024 * 1024);
+const topic = internalTopic(transactionsTopic, transactionsTopicPartitions, 4 * 1024 * 1024);
 const maxExpiryIntervalMs = 60_000;
 const defaultHangingCheckMs = 5_000;
 
 export class TransactionCoordinators {
-  readonly runtime: CoordinatorRuntime<TransactionShard>;
+  readonly runtime: CoordinatorRuntime<TransactionCoordinator>;
   readonly guard: ParticipantGuard;
   readonly maxTimeoutMs: number;
   readonly #options: TransactionCoordinatorsOptions;
@@ -87,7 +90,7 @@ export class TransactionCoordinators {
       {
         topic,
         stateKind: 'transactions',
-        createShard: (shard) => this.#createShard(shard),
+        create: (base) => this.#create(base),
         onTick: () => this.#expireIds(),
       },
       options,
@@ -99,17 +102,17 @@ export class TransactionCoordinators {
       const id = request.transactionalId;
       return {
         number: await this.runtime
-          .shardFor(id)
+          .of(id)
           .enlist(id, { ...request, participants: [participantOf(request)] }),
       };
     });
-    options.calls.handle(brokerMethods.listTransactions, (request) => this.#listShard(request));
+    options.calls.handle(brokerMethods.listTransactions, (request) => this.#listPartition(request));
     options.calls.handle(brokerMethods.inquireTransaction, async (request) =>
-      this.runtime.shardAt(request.coordinatorPartition).inquire(request, participantOf(request)),
+      this.runtime.at(request.coordinatorPartition).inquire(request, participantOf(request)),
     );
   }
 
-  /** Fetches a page of one shard's IDs from its coordinator. */
+  /** Fetches a page of one partition's IDs from its coordinator. */
   async list(request: TransactionPageRequest): Promise<TransactionPage> {
     const { calls, image } = this.#options;
     const { partition } = request;
@@ -129,8 +132,8 @@ export class TransactionCoordinators {
   stats(): TransactionStats {
     const wallMs = this.#options.clock.wall();
     const stats = { ...this.#counters, ids: 0, open: 0, ending: 0, oldestMs: 0 };
-    for (const shard of this.runtime.readyShards())
-      for (const state of shard.peekAll()) {
+    for (const coordinator of this.runtime.ready())
+      for (const state of coordinator.peekAll()) {
         stats.ids++;
         if (!isUnfinished(state)) continue;
         stats[isEnding(state) ? 'ending' : 'open']++;
@@ -145,9 +148,9 @@ export class TransactionCoordinators {
     this.runtime.close();
   }
 
-  #createShard(options: ShardOptions): TransactionShard {
+  #create(options: CoordinatorOptions): TransactionCoordinator {
     const { logger, maxEpoch = limits.maxProducerEpoch } = this.#options;
-    return new TransactionShard({
+    return new TransactionCoordinator({
       ...options,
       logger,
       maxEpoch,
@@ -185,9 +188,9 @@ export class TransactionCoordinators {
     });
   }
 
-  async #listShard({ partition, after }: TransactionPageRequest): Promise<TransactionPage> {
+  async #listPartition({ partition, after }: TransactionPageRequest): Promise<TransactionPage> {
     const rest = await this.runtime
-      .shardAt(partition)
+      .at(partition)
       .read((states) => [...states].filter(([id]) => id > after));
     const transactions = rest
       .sort(([a], [b]) => (a < b ? -1 : 1))
@@ -204,7 +207,8 @@ export class TransactionCoordinators {
     const { clock, idRetentionMs, expiryTime } = this.#options;
     if (clock.now() - this.#lastExpiryMs < Math.min(maxExpiryIntervalMs, idRetentionMs / 4)) return;
     this.#lastExpiryMs = clock.now();
-    for (const shard of this.runtime.readyShards()) shard.expireIds(expiryTime(), idRetentionMs);
+    for (const coordinator of this.runtime.ready())
+      coordinator.expireIds(expiryTime(), idRetentionMs);
   }
 
   /** A cluster that has never run a transaction needs no sweeps. */

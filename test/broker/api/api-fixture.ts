@@ -113,11 +113,11 @@ export function singlePartition(
   return { ...fakePartitions(find), replica: () => replica };
 }
 
-/** The API with one shard that coordinates every group. */
-export async function serveGroups(shard: object, image: MetadataImage) {
+/** The API with one coordinator for every group. */
+export async function serveGroups(coordinator: object, image: MetadataImage) {
   const metadata = new FakeMetadata();
   metadata.image = image;
-  const groupCoordinators = { shardFor: () => shard } as unknown as GroupCoordinators;
+  const groupCoordinators = { of: () => coordinator } as unknown as GroupCoordinators;
   const rpc = apiFixture({ metadata, groupCoordinators });
   onTestFinished(() => rpc.close());
   return { rpc, channel: await rpc.start() };

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../../client/index.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
-import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import { Members, patience } from './members.ts';
 
 const partitions = 6;
@@ -30,9 +30,13 @@ async function createGroup(name: string): Promise<void> {
 }
 
 async function coordinatorOf(group: string, via = client) {
-  const shards = (await via.admin.describeTopic(groupsTopic)).partitions;
-  const partition = shardOfKey(group, shards.length);
-  return { partition, leader: shards[partition]?.leader ?? 0, isr: shards[partition]?.isr ?? [] };
+  const groupLogs = (await via.admin.describeTopic(groupsTopic)).partitions;
+  const partition = internalPartition(group, groupLogs.length);
+  return {
+    partition,
+    leader: groupLogs[partition]?.leader ?? 0,
+    isr: groupLogs[partition]?.isr ?? [],
+  };
 }
 
 async function moveCoordinator(group: string): Promise<void> {

@@ -54,8 +54,8 @@ export const backupMutants: readonly Mutant[] = [
     patches: [
       {
         file: maker,
-        find: 'this.#failure === undefined ? this.#write(image, shards, ranges) : undefined',
-        replace: 'this.#write(image, shards, ranges)',
+        find: 'this.#failure === undefined ? this.#write(image, progress, ranges) : undefined',
+        replace: 'this.#write(image, progress, ranges)',
       },
     ],
   },
@@ -199,7 +199,7 @@ export const backupMutants: readonly Mutant[] = [
     breaks: 'A restore does not raise the epoch of lock tokens.',
     patches: [
       {
-        file: 'broker/coordinator/lock/lock-shard.ts',
+        file: 'broker/coordinator/lock/lock-coordinator.ts',
         find: 'epochBase() + log.epoch',
         replace: 'log.epoch',
       },

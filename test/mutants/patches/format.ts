@@ -16,7 +16,7 @@ export const formatMutants: readonly Mutant[] = [
     breaks: 'A coordinator serves without a record that it cannot read.',
     patches: [
       {
-        file: 'broker/coordinator/runtime/coordinator-shard.ts',
+        file: 'broker/coordinator/runtime/coordinator.ts',
         find: 'this.#unreadable.count > 0',
         replace: 'false',
       },

@@ -65,7 +65,7 @@ export const kafkaGroupMutants: readonly Mutant[] = [
     breaks: 'An offset commit is acknowledged before it is replicated.',
     patches: [
       {
-        file: 'broker/coordinator/group/group-shard.ts',
+        file: 'broker/coordinator/group/group-coordinator.ts',
         find: 'commit.memberId); await this.writeAndWait(decision.records);',
         replace: 'commit.memberId); this.write(decision.records, () => undefined);',
       },

@@ -38,7 +38,7 @@ export const lockMutants: readonly Mutant[] = [
     breaks: 'A new leader admits the first token that it sees, even if it is no longer current.',
     patches: [
       {
-        file: 'broker/coordinator/lock/lock-shard.ts',
+        file: 'broker/coordinator/lock/lock-coordinator.ts',
         find: 'if (!isCurrent) throw lockLost(guard);',
         replace: '',
       },

@@ -79,7 +79,7 @@ export const transactionMutants: readonly Mutant[] = [
     breaks: 'The transaction of a crashed producer stays open.',
     patches: [
       {
-        file: 'broker/coordinator/transaction/transaction-shard.ts',
+        file: 'broker/coordinator/transaction/transaction-coordinator.ts',
         find: 'clock.now() < atMs',
         replace: 'true',
       },

@@ -79,8 +79,8 @@ describe('consumer group lag', () => {
     const scenario = async () => {
       await client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 3 });
       await client.groups.reset('g', { topic: 't', to: 'earliest' });
-      const shards = cluster.partitions().filter(({ topic }) => topic.name === groupsTopic);
-      const coordinator = shards.find(
+      const groupLogs = cluster.partitions().filter(({ topic }) => topic.name === groupsTopic);
+      const coordinator = groupLogs.find(
         ({ topic, state }) => state.partition === coordinatorPartition('g', topic),
       )?.state.leader;
       const leader = cluster.brokers.find(({ id }) => id !== coordinator)?.id;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { lockShardCount } from '../../../broker/coordinator/lock/core/lock-table.ts';
+import { locksTopicPartitions } from '../../../broker/coordinator/lock/core/lock-table.ts';
 import { openClient } from '../../../client/client.ts';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { produceApi } from '../../../proto/kafka/messages/records.ts';
@@ -10,7 +10,7 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { shardOfKey } from '../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { simulateLockContention } from './lock-contention.ts';
 import { createScraper, startCluster } from './setup.ts';
@@ -36,7 +36,7 @@ async function setUp(config: Record<string, string> = {}) {
     invariant(node !== undefined, 'the partition has a leader');
     return node;
   };
-  const coordinator = () => leaderOf(locksTopic, shardOfKey(name, lockShardCount));
+  const coordinator = () => leaderOf(locksTopic, internalPartition(name, locksTopicPartitions));
   const connect = async (host: string) => {
     const runtime = cluster.clientRuntime(host);
     return {

@@ -9,7 +9,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { acl } from '../../support/acls.ts';
-import { namesInShard } from '../../support/state-pools.ts';
+import { namesInPartition } from '../../support/state-pools.ts';
 import { connectClient, createCluster, createScraper } from './setup.ts';
 
 /** Starts one node with the smallest pools, an operator, and a tenant with the given quota. */
@@ -103,7 +103,7 @@ export const writers = {
 export async function expectQuotaHolds(kind: keyof typeof writers): Promise<void> {
   const { world, node, run, operator, tenant, setQuota, usage, restart } = await startWithQuota(2);
   const write = (client: Client, name: string) => run(writers[kind](client, name));
-  const [first = '', others = '', late = '', ...rest] = namesInShard(0, 'name', 100);
+  const [first = '', others = '', late = '', ...rest] = namesInPartition(0, 'name', 100);
   let refusal: HighwaterError | undefined;
   for (const name of [first, ...rest])
     refusal ??= await write(tenant, name).then(

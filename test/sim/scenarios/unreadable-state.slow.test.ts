@@ -165,7 +165,7 @@ describe('a coordinator with an unreadable record', () => {
     expect(await repair(`${name} --accept-loss`)).toMatchObject({ code: 0 });
     expect(await committed()).toMatchObject([{ committedOffset: 7 }]);
     expect(await metric()).toBe(0);
-    // The only group is charged once, not also by the shard that failed to load.
+    // The only group is charged once, not also by the coordinator that failed to load.
     const { state } = await run(scenario.client.admin.quotas.usage(node.id));
     const charge = state.find(({ kind }) => kind === 'groups') ?? expect.unreachable();
     expect(charge.bytes).toBe(charge.poolBytes);

@@ -4,7 +4,10 @@ import { PartitionCoordinatorLog } from '../../../broker/coordinator/runtime/coo
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../proto/metadata/topic-name.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { commitRequest, loadShard } from '../../broker/coordinator/group/shard-fixture.ts';
+import {
+  commitRequest,
+  loadCoordinator,
+} from '../../broker/coordinator/group/coordinator-fixture.ts';
 import { startTransactionCluster, type TransactionCluster } from './transaction-cluster.ts';
 
 /**
@@ -50,10 +53,10 @@ export async function moveLeader(
 
 /** A commit that its decoder would refuse must not reach the log. */
 export async function expectUnreadableRefused(): Promise<void> {
-  const { shard, time, log } = await loadShard();
+  const { coordinator, time, log } = await loadCoordinator();
   const commit = commitRequest('', -1, 7);
   const offsets = commit.offsets.map((entry) => ({ ...entry, committedAtMs: 2 ** 53 }));
-  void shard.commit('g', { ...commit, offsets }).catch(() => undefined);
+  void coordinator.commit('g', { ...commit, offsets }).catch(() => undefined);
   await time.advance(10);
   deepStrictEqual(log.batches.length, 0, 'S63 an unreadable record was appended');
 }

@@ -68,7 +68,7 @@ export interface TokenSource {
 }
 
 /** The number of partitions of `__locks`. It must be a power of two, and can never change. */
-export const lockShardCount = 8;
+export const locksTopicPartitions = 8;
 
 export function emptyLockTable(): LockTable {
   return { locks: new Map(), lastToken: 0n };
@@ -186,7 +186,7 @@ export function claimRemoval({ name, claimId }: ClaimRef): LockRecord {
  */
 function nextToken(lastToken: bigint, { epoch, partition }: TokenSource): bigint {
   const epochStart = (BigInt(epoch) << 32n) + BigInt(partition);
-  return (lastToken > epochStart ? lastToken : epochStart) + BigInt(lockShardCount);
+  return (lastToken > epochStart ? lastToken : epochStart) + BigInt(locksTopicPartitions);
 }
 
 function claimRecord(claim: ClaimRef & ClaimTerms, token: bigint): LockRecord {

@@ -4,10 +4,10 @@
  */
 import { defaultReplicaCount, topicNamed } from '../../../../proto/metadata/image.ts';
 import {
-  groupShardCount,
   groupsTopic,
-  transactionShardCount,
+  groupsTopicPartitions,
   transactionsTopic,
+  transactionsTopicPartitions,
 } from '../../../../proto/metadata/topic-name.ts';
 import { formatHostPort } from '../../../../proto/model/host-port.ts';
 import { limits } from '../../../../proto/model/limits.ts';
@@ -73,12 +73,12 @@ export function kafkaBrokerSettings(config: BrokerConfig): ReadOnlySetting[] {
   return [
     ...converted,
     ...listenerSettings(config),
-    ...internalTopicSettings(config, 'offsets.topic', groupsTopic, groupShardCount),
+    ...internalTopicSettings(config, 'offsets.topic', groupsTopic, groupsTopicPartitions),
     ...internalTopicSettings(
       config,
       'transaction.state.log',
       transactionsTopic,
-      transactionShardCount,
+      transactionsTopicPartitions,
     ),
     fact('delete.topic.enable', 'boolean', true, 'Topics can be deleted.'),
     fact('log.cleaner.enable', 'boolean', true, 'Compaction is always available.'),

@@ -6,7 +6,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import type { Client, Isolation } from '../../../../client/index.ts';
 import { transactionsTopic } from '../../../../proto/metadata/topic-name.ts';
-import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../../proto/records/internal-partition.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { until } from '../../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
@@ -181,7 +181,7 @@ async function findCoordinator({ admin }: Client): Promise<number> {
   const leader = await until(
     async () => {
       const { partitions } = await admin.describeTopic(transactionsTopic);
-      return partitions[shardOfKey(transactionalId, partitions.length)]?.leader;
+      return partitions[internalPartition(transactionalId, partitions.length)]?.leader;
     },
     (node) => node !== undefined,
     'a transaction coordinator',

@@ -31,8 +31,8 @@ export const FindLockCoordinatorsRequest = {
 };
 
 export interface FindLockCoordinatorsResponse {
-  /** `host:port` by shard, or empty during an election. A lock's shard is the CRC-32C of its UTF-8
-   * name, modulo the length of this list. */
+  /** `host:port` by partition of `__locks`, or empty during an election. A lock's partition is the
+   * CRC-32C of its UTF-8 name, modulo the length of this list. */
   readonly addresses: readonly string[];
 }
 
@@ -517,7 +517,7 @@ export const WatchLockResponse = {
 };
 
 export interface ListLocksRequest {
-  /** An index into FindLockCoordinatorsResponse.addresses. */
+  /** A partition of `__locks`: an index into FindLockCoordinatorsResponse.addresses. */
   readonly shard: PartitionNumber;
   /** The last name of the previous page. */
   readonly after: string;

@@ -2,17 +2,21 @@ import { describe, expect, it } from 'vitest';
 import { parsePartitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
-import { commitRequest, key, loadShard } from '../../coordinator/group/shard-fixture.ts';
+import {
+  commitRequest,
+  key,
+  loadCoordinator,
+} from '../../coordinator/group/coordinator-fixture.ts';
 import { serveGroups } from '../api-fixture.ts';
 
 describe('GroupApi.fetchOffsets', () => {
   it('returns a partition once, however often the request lists it', async () => {
-    const { time, log, shard } = await loadShard();
-    const committed = shard.commit('g', commitRequest('', -1, 7));
+    const { time, log, coordinator } = await loadCoordinator();
+    const committed = coordinator.commit('g', commitRequest('', -1, 7));
     await time.advance(1);
     log.acknowledge();
     await committed;
-    const { rpc, channel } = await serveGroups(shard, emptyImage);
+    const { rpc, channel } = await serveGroups(coordinator, emptyImage);
     const { topicId, partition } = parsePartitionKey(key);
     const list = {
       topicId,

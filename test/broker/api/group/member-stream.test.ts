@@ -5,8 +5,8 @@ import {
   type PartitionKey,
   partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
+import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import type { GroupCoordinators } from '../../../../broker/coordinator/group/group-coordinators.ts';
-import type { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { emptyImage, type MetadataImage } from '../../../../proto/metadata/image.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
@@ -30,7 +30,7 @@ function joined(image: MetadataImage = emptyImage) {
     },
     cancel: (error) => void errors.push(error),
   } as ClientStream<MemberResponse>;
-  const shard = {
+  const coordinator = {
     join: (_group: string, _member: unknown, assignedGenerations: MemberConnection) =>
       (connection = assignedGenerations),
     heartbeat: (_group: string, _member: string, respond?: () => void) => respond?.(),
@@ -39,8 +39,8 @@ function joined(image: MetadataImage = emptyImage) {
       owned.last = partitions;
       return owned.isAccepted;
     },
-  } as unknown as GroupShard;
-  const groupCoordinators = { shardFor: () => shard } as unknown as GroupCoordinators;
+  } as unknown as GroupCoordinator;
+  const groupCoordinators = { of: () => coordinator } as unknown as GroupCoordinators;
   const session = new MemberStream(stream, {
     groupCoordinators,
     metadata: { image, isStale: false },

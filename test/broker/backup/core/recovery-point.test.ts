@@ -9,7 +9,7 @@ import { uuid } from '../../../proto/metadata/metadata-builders.ts';
 import { manifestWriter, sampleManifest } from '../../tiering/fixtures.ts';
 
 const key = { topicId: topicId(uuid(1)), partition: partitionNumber(0), tierEpoch: 0 };
-const shard = { topic: '__groups', partition: partitionNumber(0), uncleanEpoch: 0, page: '' };
+const progress = { topic: '__groups', partition: partitionNumber(0), uncleanEpoch: 0, page: '' };
 
 function point(sequence: number, range?: Partial<LogRange>, root?: Partial<PointRoot>): Point {
   const defaults = {
@@ -35,7 +35,7 @@ function point(sequence: number, range?: Partial<LogRange>, root?: Partial<Point
       nextProducerId: 0,
       metadata: '1-metadata',
       logs: `${sequence}-logs`,
-      shards: [shard],
+      shards: [progress],
       ...root,
     },
     ...indexRanges({
@@ -99,7 +99,7 @@ describe('findLoss', () => {
     ['an unclean election', point(2, { uncleanEpoch: 4 }), 'an unclean election'],
     [
       'one in a coordinator',
-      point(2, {}, { shards: [{ ...shard, uncleanEpoch: 4 }] }),
+      point(2, {}, { shards: [{ ...progress, uncleanEpoch: 4 }] }),
       'an unclean election',
     ],
     [

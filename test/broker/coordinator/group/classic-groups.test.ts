@@ -1,16 +1,22 @@
 import { describe, expect, it } from 'vitest';
 import type { ClassicJoin } from '../../../../broker/coordinator/group/core/classic.ts';
 import { encodeSubscription } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
+import {
+  commitRequest,
+  FakeConnection,
+  key,
+  loadCoordinator,
+  orCode,
+} from './coordinator-fixture.ts';
 import { classicJoin, joinRequest } from './group-builders.ts';
-import { commitRequest, FakeConnection, key, loadShard, orCode } from './shard-fixture.ts';
 
 function protocols(topic: string, ...names: string[]) {
   return names.map((name) => ({ name, metadata: encodeSubscription([topic]) }));
 }
 
-async function openShard(batches?: readonly Buffer[]) {
-  const loaded = await loadShard(batches);
-  const { classic } = loaded.shard;
+async function openCoordinator(batches?: readonly Buffer[]) {
+  const loaded = await loadCoordinator(batches);
+  const { classic } = loaded.coordinator;
   return {
     ...loaded,
     /** Settles the first join of an empty group, which waits for more members. */
@@ -39,7 +45,7 @@ const again = { isNew: false };
 
 /** Generation 2, led by the dynamic member x. Member y has the instance ID i. */
 async function stableGroup() {
-  const group = await openShard();
+  const group = await openCoordinator();
   const { join, sync, settle } = group;
   await group.afterDelay(join('x'));
   await settle(Promise.all([join('y', { instanceId: 'i' }), join('x', again)]));
@@ -60,16 +66,18 @@ describe('classic groups', () => {
       protocols: [{ name: 'range', metadata: Buffer.alloc(3_700_000) }],
     };
     const full = 'STATE_QUOTA_EXCEEDED';
-    const first = await openShard();
+    const first = await openCoordinator();
     for (let at = 0; at < 10; at++) await first.afterDelay(first.join('x', large, `g${at}`));
     expect(await first.settle(first.join('x', large))).toBe(full);
-    const { shard, join, settle, afterDelay } = await openShard(first.log.batches);
+    const { coordinator, join, settle, afterDelay } = await openCoordinator(first.log.batches);
     const assignments = new Map([['x', Buffer.alloc(3_000_000)]]);
-    await settle(shard.classic.sync('g1', { memberId: 'x', generation: 1, assignments }));
+    await settle(coordinator.classic.sync('g1', { memberId: 'x', generation: 1, assignments }));
     expect(
-      await settle(orCode(shard.classic.sync('g0', { memberId: 'x', generation: 1, assignments }))),
+      await settle(
+        orCode(coordinator.classic.sync('g0', { memberId: 'x', generation: 1, assignments })),
+      ),
     ).toBe(full);
-    await settle(shard.removeMembers('g1', [{ memberId: 'x', instanceId: '' }]));
+    await settle(coordinator.removeMembers('g1', [{ memberId: 'x', instanceId: '' }]));
     expect(await afterDelay(join('x', large))).toMatchObject({ generation: 1 });
   });
 
@@ -86,7 +94,7 @@ describe('classic groups', () => {
   });
 
   it('chooses the protocol that most members prefer among those that all support', async () => {
-    const { join, settle, afterDelay } = await openShard();
+    const { join, settle, afterDelay } = await openCoordinator();
     const first = { protocols: protocols('a', 'range', 'sticky') };
     const later = { protocols: protocols('a', 'custom', 'sticky', 'range') };
     await afterDelay(join('x', first));
@@ -109,7 +117,7 @@ describe('classic groups', () => {
   });
 
   it('rebalances when a restarted static member changes which protocol wins the vote', async () => {
-    const { join, sync, settle, afterDelay } = await openShard();
+    const { join, sync, settle, afterDelay } = await openCoordinator();
     await afterDelay(join('x', { instanceId: 'i' }));
     await settle(sync('x', 1));
     const upgraded = { instanceId: 'i', protocols: protocols('a', 'sticky', 'range') };
@@ -167,7 +175,7 @@ describe('classic groups', () => {
   });
 
   it('keeps its generation and assignments in a failover, and still expires silent members', async () => {
-    const { sync, beat, settle, runFor } = await openShard((await stableGroup()).log.batches);
+    const { sync, beat, settle, runFor } = await openCoordinator((await stableGroup()).log.batches);
     await runFor(2_000);
     expect(await settle(sync('x', 2))).toBe('for x');
     await runFor(2_000);
@@ -181,9 +189,9 @@ describe('classic groups', () => {
     const old = await stableGroup();
     const waiting = old.join('z');
     await old.runFor(200);
-    old.shard.close();
+    old.coordinator.close();
     expect(await waiting).toBe('NOT_COORDINATOR');
-    const { join, settle } = await openShard(old.log.batches);
+    const { join, settle } = await openCoordinator(old.log.batches);
     const [view] = await settle(
       Promise.all(['x', 'y', 'z'].map((memberId) => join(memberId, again))),
     );
@@ -191,9 +199,9 @@ describe('classic groups', () => {
   });
 
   it('accepts commits until the next generation begins, and again once it is assigned', async () => {
-    const { shard, join, sync, settle } = await stableGroup();
+    const { coordinator, join, sync, settle } = await stableGroup();
     const commit = async (generation: number) =>
-      (await settle(shard.commit('g', commitRequest('y', generation, 1))))[0];
+      (await settle(coordinator.commit('g', commitRequest('y', generation, 1))))[0];
     void join('x', again);
     expect(await commit(2)).toBeUndefined();
     await settle(join('y', again));
@@ -206,7 +214,7 @@ describe('classic groups', () => {
   });
 
   it('starts its first generation although its only member was replaced while waiting for it', async () => {
-    const { join, afterDelay } = await openShard();
+    const { join, afterDelay } = await openCoordinator();
     void join('x', { instanceId: 'i' });
     expect(await afterDelay(join('y', { instanceId: 'i' }))).toMatchObject({
       generation: 1,
@@ -215,12 +223,12 @@ describe('classic groups', () => {
   });
 
   it('changes protocol only while it is empty if its assignments are opaque, and keeps its offsets', async () => {
-    const { shard, join, settle } = await stableGroup();
-    const joinNatively = () => shard.join('g', joinRequest('n', ['a']), new FakeConnection());
-    await settle(shard.commit('g', commitRequest('x', 2, 7)));
+    const { coordinator, join, settle } = await stableGroup();
+    const joinNatively = () => coordinator.join('g', joinRequest('n', ['a']), new FakeConnection());
+    await settle(coordinator.commit('g', commitRequest('x', 2, 7)));
     expect(joinNatively).toThrow('cannot change protocol');
     await settle(
-      shard.removeMembers('g', [
+      coordinator.removeMembers('g', [
         { memberId: 'x', instanceId: '' },
         { memberId: '', instanceId: 'i' },
       ]),
@@ -229,6 +237,6 @@ describe('classic groups', () => {
     expect(await settle(join('z', { protocolType: 'connect' }))).toBe(
       'INCONSISTENT_GROUP_PROTOCOL',
     );
-    expect(await settle(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
+    expect(await settle(coordinator.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
   });
 });

@@ -8,9 +8,9 @@ import { groupType } from '../../../../broker/coordinator/group/core/group-state
 import type { Poll } from '../../../../broker/coordinator/group/core/polling.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
+import { loadCoordinator, orCode } from './coordinator-fixture.ts';
 import { classicJoin, pollRequest } from './group-builders.ts';
 import { runMigration } from './migration-run.ts';
-import { loadShard, orCode } from './shard-fixture.ts';
 
 const everything = encodeAssignment([{ topic: 'a', partitions: [0, 1, 2, 3] }]);
 const withUserData = Buffer.concat([everything.subarray(0, -1), Buffer.from([1, 7])]);
@@ -19,16 +19,18 @@ const sender = { memberId: 'x', generation: 1 };
 
 /** A stable classic group whose only member is x. */
 async function classicGroup(overrides: Partial<ClassicJoin> = {}, assignment = everything) {
-  const loaded = await loadShard();
-  const { shard, settle, runFor } = loaded;
-  await Promise.all([shard.classic.join('g', classicJoin('x', overrides)), runFor(1_000)]);
-  await settle(shard.classic.sync('g', { ...sender, assignments: new Map([['x', assignment]]) }));
+  const loaded = await loadCoordinator();
+  const { coordinator, settle, runFor } = loaded;
+  await Promise.all([coordinator.classic.join('g', classicJoin('x', overrides)), runFor(1_000)]);
+  await settle(
+    coordinator.classic.sync('g', { ...sender, assignments: new Map([['x', assignment]]) }),
+  );
   return {
     ...loaded,
-    type: () => Array.from(shard.peekAll(), groupType)[0],
+    type: () => Array.from(coordinator.peekAll(), groupType)[0],
     poll: (changes: Partial<Poll> = {}) =>
-      settle(orCode(shard.poll('g', pollRequest('y', changes)))),
-    beat: () => settle(orCode(shard.classic.heartbeat('g', sender))),
+      settle(orCode(coordinator.poll('g', pollRequest('y', changes)))),
+    beat: () => settle(orCode(coordinator.classic.heartbeat('g', sender))),
   };
 }
 
@@ -72,37 +74,37 @@ describe('a live group that changes protocol', () => {
   });
 
   it('rebalances at once for a member that joins just after the change', async () => {
-    const { shard, poll } = await classicGroup();
+    const { coordinator, poll } = await classicGroup();
     await poll();
     await poll({ memberId: 'z' });
-    expect([...shard.peekAll()][0]?.members.get('z')?.target.size).toBe(1);
+    expect([...coordinator.peekAll()][0]?.members.get('z')?.target.size).toBe(1);
   });
 
   it('completes a join that was waiting at the classic barrier', async () => {
-    const { shard, poll, settle } = await classicGroup();
-    const joining = shard.classic.join('g', classicJoin('z'));
+    const { coordinator, poll, settle } = await classicGroup();
+    const joining = coordinator.classic.join('g', classicJoin('z'));
     await poll();
     expect(await settle(joining)).toMatchObject({ memberId: 'z', leader: '', protocol: 'range' });
   });
 
   it('refuses a classic member that shares no assignor with the other classic members', async () => {
-    const { shard, poll, settle } = await classicGroup();
+    const { coordinator, poll, settle } = await classicGroup();
     await poll();
-    const joining = shard.classic.join('g', classicJoin('z', assignor('sticky')));
+    const joining = coordinator.classic.join('g', classicJoin('z', assignor('sticky')));
     expect(await settle(orCode(joining))).toBe('INCONSISTENT_GROUP_PROTOCOL');
   });
 
   it('reveals no partitions to a classic member that may not describe their topic', async () => {
-    const { shard, poll } = await classicGroup();
+    const { coordinator, poll } = await classicGroup();
     await poll();
     const deny = (topics: readonly string[]) => {
       if (topics.includes('a')) throw new HighwaterError('PERMISSION_DENIED', 'denied');
     };
     await expect(
-      shard.classic.join('g', classicJoin('z'), { principal: 'shop', authorizeTopics: deny }),
+      coordinator.classic.join('g', classicJoin('z'), { principal: 'shop', authorizeTopics: deny }),
     ).rejects.toThrow('denied');
     await expect(
-      shard.classic.sync(
+      coordinator.classic.sync(
         'g',
         { ...sender, assignments: new Map() },
         { principal: 'shop', authorizeTopics: deny },
@@ -126,13 +128,13 @@ describe('a classic member that sends heartbeats but never rejoins', () => {
     async (type) => {
       const first = await classicGroup();
       if (type === 'mixed') await first.poll();
-      else void first.shard.classic.join('g', classicJoin('z'));
+      else void first.coordinator.classic.join('g', classicJoin('z'));
       await first.runFor(200);
       let { batches } = first.log;
       const codes = [];
       for (let move = 0; move < 5; move++) {
-        const { shard, settle, runFor, log } = await loadShard(batches);
-        codes.push(await settle(orCode(shard.classic.heartbeat('g', sender))));
+        const { coordinator, settle, runFor, log } = await loadCoordinator(batches);
+        codes.push(await settle(orCode(coordinator.classic.heartbeat('g', sender))));
         await runFor(2_200);
         batches = log.batches;
       }
@@ -149,12 +151,12 @@ describe('a static cooperative member that restarts', () => {
     'causes a rebalance only if it was releasing a partition (it owned %j)',
     async (partitions, generation) => {
       const metadata = encodeCooperativeSubscription(['a'], [{ topic: 'a', partitions }]);
-      const { shard, settle } = await classicGroup(
+      const { coordinator, settle } = await classicGroup(
         { instanceId: 'i', protocols: [{ name: 'cooperative-sticky', metadata }] },
         encodeAssignment([{ topic: 'a', partitions: [0] }]),
       );
       const restart = classicJoin('z', { instanceId: 'i', ...assignor('cooperative-sticky') });
-      expect(await settle(shard.classic.join('g', restart))).toMatchObject({ generation });
+      expect(await settle(coordinator.classic.join('g', restart))).toMatchObject({ generation });
     },
   );
 });

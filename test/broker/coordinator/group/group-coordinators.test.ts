@@ -14,8 +14,8 @@ import { createStatePools } from '../../../support/state-pools.ts';
 import { metadata, nodes } from '../../replication/core/builders.ts';
 import { startReplica } from '../../replication/support/replica-fixture.ts';
 import { scriptedLeader } from '../../replication/support/scripted-leader.ts';
+import { commitRequest, FakeConnection, key } from './coordinator-fixture.ts';
 import { joinRequest } from './group-builders.ts';
-import { commitRequest, FakeConnection, key } from './shard-fixture.ts';
 
 /** The replicas of a registered broker that hosts none. */
 const noReplicas = { find: () => undefined } as unknown as ReplicaManager;
@@ -69,18 +69,18 @@ describe('group coordinator', () => {
     await expect(time.complete(coordinators.find('billing'), 60_000)).rejects.toMatchObject(
       unavailable,
     );
-    expect(() => coordinators.shards()).toThrow(expect.objectContaining(unavailable));
+    expect(() => coordinators.all()).toThrow(expect.objectContaining(unavailable));
     expect(calls.created).toBe(0);
     coordinators.close();
   });
 
   it('returns COORDINATOR_LOADING while its replica opens, and names the leader if that is another broker', () => {
-    const shardLedBy = (leader: number) => () => {
+    const coordinatorLedBy = (leader: number) => () => {
       const { coordinators } = createCoordinator(noReplicas, ledBy(leader));
-      coordinators.shardFor('billing');
+      coordinators.of('billing');
     };
-    expect(shardLedBy(1)).toThrow(expect.objectContaining({ code: 'COORDINATOR_LOADING' }));
-    expect(shardLedBy(2)).toThrow(
+    expect(coordinatorLedBy(1)).toThrow(expect.objectContaining({ code: 'COORDINATOR_LOADING' }));
+    expect(coordinatorLedBy(2)).toThrow(
       expect.objectContaining({
         code: 'NOT_COORDINATOR',
         details: { leader: '2', address: 'localhost:9002' },
@@ -118,20 +118,20 @@ describe('group coordinator', () => {
       await world.settle();
     };
     await lead(1, 1);
-    await world.run(coordinators.shardFor('g').commit('g', commitRequest('', -1, 7)));
+    await world.run(coordinators.of('g').commit('g', commitRequest('', -1, 7)));
     const committed = () =>
-      world.run(coordinators.shardFor('g').read('g', (group) => group?.offsets.get(key)?.offset));
+      world.run(coordinators.of('g').read('g', (group) => group?.offsets.get(key)?.offset));
     return { world, coordinators, lead, committed };
   }
 
   it('disconnects members on losing leadership, and reloads offsets on regaining it', async () => {
     const { coordinators, lead, committed } = await activeCoordinator();
     const connection = new FakeConnection();
-    coordinators.shardFor('g').join('g', joinRequest('m1', ['a']), connection);
+    coordinators.of('g').join('g', joinRequest('m1', ['a']), connection);
     await lead(2, 2);
     expect(connection.ended).toMatchObject({ code: 'NOT_COORDINATOR' });
     await lead(1, 3);
-    expect(coordinators.shards()).toHaveLength(1);
+    expect(coordinators.all()).toHaveLength(1);
     expect(await committed()).toBe(7);
   });
 
@@ -139,14 +139,14 @@ describe('group coordinator', () => {
     const { world, coordinators, lead, committed } = await activeCoordinator();
     await lead(1, 2, nodes(1, 2));
     coordinators
-      .shardFor('g')
+      .of('g')
       .commit('g', commitRequest('', -1, 8))
       .catch(() => undefined);
     await world.settle();
     await lead(1, 3, nodes(1, 2));
     const loading = { code: 'COORDINATOR_LOADING' };
     await expect(committed()).rejects.toMatchObject(loading);
-    expect(() => coordinators.shards()).toThrow(expect.objectContaining(loading));
+    expect(() => coordinators.all()).toThrow(expect.objectContaining(loading));
     await lead(1, 4);
     expect(await committed()).toBe(8);
   });
@@ -158,7 +158,7 @@ describe('group coordinator', () => {
     const { world, coordinators, lead, committed } = await activeCoordinator();
     const commit = commitRequest('', -1, 8);
     const offsets = commit.offsets.map((entry) => ({ ...entry, ...change }));
-    const failed = coordinators.shardFor('g').commit('g', { ...commit, offsets });
+    const failed = coordinators.of('g').commit('g', { ...commit, offsets });
     await expect(world.run(failed)).rejects.toThrow(message);
     expect(await committed()).toBe(7);
     await lead(1, 2);
@@ -169,11 +169,11 @@ describe('group coordinator', () => {
     const { world, coordinators, committed } = await activeCoordinator();
     const connection = new FakeConnection();
     const request = { ...joinRequest('m1', ['a']), sessionTimeoutMs: Number.NaN };
-    coordinators.shardFor('g').join('g', request, connection);
+    coordinators.of('g').join('g', request, connection);
     await world.settle(1_000);
     expect(connection.ended).toMatchObject({ code: 'NOT_COORDINATOR' });
     expect(await committed()).toBe(7);
-    expect([...coordinators.shardFor('g').peekAll()][0]?.members.size).toBe(0);
+    expect([...coordinators.of('g').peekAll()][0]?.members.size).toBe(0);
   });
 
   it('logs corruption once, with recovery steps, however often the load is retried', async () => {

@@ -1,5 +1,5 @@
 /**
- * Rolls a group at random between eager, cooperative, KIP-848 and native members, on a real shard
+ * Rolls a group at random between eager, cooperative, KIP-848 and native members, on a real coordinator
  * that fails over now and then. No member times out, so the checks can be exact (S45, S47, S48).
  */
 import { deepStrictEqual, ok } from 'node:assert';
@@ -15,13 +15,13 @@ import {
   parsePartitionKey,
   partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
-import type { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { producerId } from '../../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../../proto/model/offset.ts';
 import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import { commitRequest, loadCoordinator, orCode } from './coordinator-fixture.ts';
 import { classicJoin, joinRequest, topicIdFor } from './group-builders.ts';
-import { commitRequest, loadShard, orCode } from './shard-fixture.ts';
 
 const partitions = [0, 1, 2, 3];
 const timeouts = { sessionTimeoutMs: 600_000, rebalanceTimeoutMs: 600_000 };
@@ -42,7 +42,7 @@ abstract class Consumer {
     this.id = id;
   }
 
-  abstract step(shard: GroupShard): Promise<void>;
+  abstract step(coordinator: GroupCoordinator): Promise<void>;
 }
 
 class ClassicConsumer extends Consumer {
@@ -57,16 +57,16 @@ class ClassicConsumer extends Consumer {
     this.#protocol = protocol;
   }
 
-  async step(shard: GroupShard): Promise<void> {
-    if (this.#next === 'join') return this.#join(shard);
+  async step(coordinator: GroupCoordinator): Promise<void> {
+    if (this.#next === 'join') return this.#join(coordinator);
     const sender = { ...this.id, generation: this.generation };
     if (this.#next === 'heartbeat') {
-      if ((await orCode(shard.classic.heartbeat('g', sender))) === 'REBALANCE_IN_PROGRESS')
+      if ((await orCode(coordinator.classic.heartbeat('g', sender))) === 'REBALANCE_IN_PROGRESS')
         this.#next = 'join';
       return;
     }
     const view = await orCode(
-      shard.classic.sync('g', { ...sender, assignments: assign(this.#next) }),
+      coordinator.classic.sync('g', { ...sender, assignments: assign(this.#next) }),
     );
     this.#next = 'join';
     if (typeof view === 'string') return;
@@ -76,7 +76,7 @@ class ClassicConsumer extends Consumer {
     this.owned = [...new Set([...this.owned, ...assigned])];
   }
 
-  async #join(shard: GroupShard): Promise<void> {
+  async #join(coordinator: GroupCoordinator): Promise<void> {
     this.owned = this.#protocol === 'range' ? [] : this.#assigned;
     const metadata = encodeCooperativeSubscription(['a'], [{ topic: 'a', partitions: this.owned }]);
     const request = {
@@ -87,7 +87,7 @@ class ClassicConsumer extends Consumer {
     };
     this.#isNew = false;
     this.isUnsure = true;
-    const view = await orCode(shard.classic.join('g', classicJoin('', request)));
+    const view = await orCode(coordinator.classic.join('g', classicJoin('', request)));
     if (typeof view === 'string') return;
     this.isUnsure = false;
     this.generation = view.generation;
@@ -115,12 +115,12 @@ function assign({ members }: ClassicView): Map<string, Buffer> {
 class PollingConsumer extends Consumer {
   #assigned: readonly number[] = [];
 
-  async step(shard: GroupShard): Promise<void> {
+  async step(coordinator: GroupCoordinator): Promise<void> {
     this.owned = this.#assigned;
     this.isUnsure = true;
     const owned = new Set(this.owned.map(toKey));
     const result = await orCode(
-      shard.poll('g', {
+      coordinator.poll('g', {
         ...this.id,
         ...timeouts,
         clientId: '',
@@ -139,18 +139,18 @@ class PollingConsumer extends Consumer {
 }
 
 class NativeConsumer extends Consumer {
-  #shard: GroupShard | undefined;
+  #coordinator: GroupCoordinator | undefined;
   #latest = { generation: 0, partitions: new Set<PartitionKey>() };
 
-  async step(shard: GroupShard): Promise<void> {
-    if (this.#shard === shard) {
+  async step(coordinator: GroupCoordinator): Promise<void> {
+    if (this.#coordinator === coordinator) {
       this.generation = this.#latest.generation;
       this.owned = toNumbers(this.#latest.partitions);
-      shard.reportOwned('g', { ...this.id, ...this.#latest });
+      coordinator.reportOwned('g', { ...this.id, ...this.#latest });
       return;
     }
-    this.#shard = shard;
-    shard.join('g', joinRequest('', ['a'], { ...this.id, ...timeouts }), {
+    this.#coordinator = coordinator;
+    coordinator.join('g', joinRequest('', ['a'], { ...this.id, ...timeouts }), {
       assign: (generation, assigned) => {
         this.#latest = { generation, partitions: new Set(assigned.keys()) };
       },
@@ -167,17 +167,17 @@ class MigrationRun {
   readonly #slots = new Map<number, Consumer>();
   /** The latest claim of each member to each partition. */
   readonly #claims = new Map<string, Claim>();
-  #loaded: Awaited<ReturnType<typeof loadShard>>;
+  #loaded: Awaited<ReturnType<typeof loadCoordinator>>;
   #started = 0;
 
-  constructor(seed: number, loaded: Awaited<ReturnType<typeof loadShard>>) {
+  constructor(seed: number, loaded: Awaited<ReturnType<typeof loadCoordinator>>) {
     this.#random = new SeededRandom(seed);
     this.#protocol = seed % 2 === 0 ? 'range' : 'cooperative-sticky';
     this.#loaded = loaded;
   }
 
   get type(): string | undefined {
-    return Array.from(this.#loaded.shard.peekAll(), groupType)[0];
+    return Array.from(this.#loaded.coordinator.peekAll(), groupType)[0];
   }
 
   async act(): Promise<void> {
@@ -186,8 +186,8 @@ class MigrationRun {
     this.#step(slot);
     await this.#loaded.time.advance(1);
     if (this.#random.below(25) === 0) {
-      this.#loaded.shard.close();
-      this.#loaded = await loadShard(this.#loaded.log.batches);
+      this.#loaded.coordinator.close();
+      this.#loaded = await loadCoordinator(this.#loaded.log.batches);
     }
     await this.#respond();
     await this.#checkCommits();
@@ -212,20 +212,20 @@ class MigrationRun {
 
   /** Slot 0 is static, and its next process replaces it unless both use KIP-848. */
   async #restart(slot: number): Promise<void> {
-    const { shard, settle } = this.#loaded;
+    const { coordinator, settle } = this.#loaded;
     const old = this.#slots.get(slot);
     const id = { memberId: `m${this.#started++}`, instanceId: slot === 0 ? 'static' : '' };
     const Modern = [PollingConsumer, NativeConsumer][this.#random.below(7)];
     this.#slots.set(slot, Modern ? new Modern(id) : new ClassicConsumer(id, this.#protocol));
     const isReplaced = slot === 0 && (Modern !== PollingConsumer || old instanceof ClassicConsumer);
-    if (old !== undefined && !isReplaced) await settle(shard.removeMembers('g', [old.id]));
+    if (old !== undefined && !isReplaced) await settle(coordinator.removeMembers('g', [old.id]));
   }
 
   #step(slot: number): void {
     const member = this.#slots.get(slot);
     if (member === undefined || member.isWaiting) return;
     member.isWaiting = true;
-    void member.step(this.#loaded.shard).then(() => {
+    void member.step(this.#loaded.coordinator).then(() => {
       member.isWaiting = false;
     });
   }
@@ -253,7 +253,11 @@ class MigrationRun {
             ...entry,
             partition: toKey(partition),
           }));
-          const [code] = await this.#loaded.shard.commit('g', { ...claim, transaction, offsets });
+          const [code] = await this.#loaded.coordinator.commit('g', {
+            ...claim,
+            transaction,
+            offsets,
+          });
           if (claim !== current)
             ok(code !== undefined, `S45 former owner ${claim.memberId} committed`);
           else ok(code === undefined || isUnsure, `S48 owner ${claim.memberId} got ${code}`);
@@ -265,7 +269,7 @@ class MigrationRun {
 
 /** Throws on a violation, and returns how often the group changed its type. */
 export async function runMigration(seed: number): Promise<number> {
-  const run = new MigrationRun(seed, await loadShard());
+  const run = new MigrationRun(seed, await loadCoordinator());
   let conversions = 0;
   for (let step = 1; step <= 120; step++) {
     const before = run.type;

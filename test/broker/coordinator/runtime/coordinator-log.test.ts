@@ -1,8 +1,8 @@
-/** Runs a group shard on a real replica's log. */
+/** Runs a group coordinator on a real replica's log. */
 
 import { describe, expect, it } from 'vitest';
 import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
-import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { PartitionCoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
@@ -18,8 +18,8 @@ import { startManagedLeader } from '../../replication/support/manager-fixture.ts
 import { startReplica } from '../../replication/support/replica-fixture.ts';
 import { scriptedLeader } from '../../replication/support/scripted-leader.ts';
 import { batch } from '../../storage/batches.ts';
+import { commitRequest, FakeConnection, key } from '../group/coordinator-fixture.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from '../group/group-builders.ts';
-import { commitRequest, FakeConnection, key } from '../group/shard-fixture.ts';
 
 const image = imageWithTopics({ a: 4 });
 
@@ -34,11 +34,11 @@ async function replica(limits: Partial<LogLimits> = {}) {
     const led = { ...at, leader: nodeId(leader), isr: isr.map(nodeId) };
     driver.step({ kind: 'metadata', metadata: metadata(led, { minInsyncReplicas: 1 }) });
   };
-  const coordinate = async (epoch: number, isr: readonly number[]): Promise<GroupShard> => {
+  const coordinate = async (epoch: number, isr: readonly number[]): Promise<GroupCoordinator> => {
     lead(1, epoch, isr);
     while (driver.state.role.kind !== 'leader')
       await world.run(new Promise<void>((moved) => void driver.onceChanged(moved)));
-    const shard = new GroupShard({
+    const coordinator = new GroupCoordinator({
       pool: createStatePools().open('groups', '__groups/0'),
       log: new PartitionCoordinatorLog(driver, leaderEpoch(epoch), clock),
       clock,
@@ -47,8 +47,8 @@ async function replica(limits: Partial<LogLimits> = {}) {
       logger: silentLogger,
       onFailed: ({ code }) => failures.push(code),
     });
-    await world.run(shard.load());
-    return shard;
+    await world.run(coordinator.load());
+    return coordinator;
   };
   return { world, driver, failures, lead, coordinate };
 }
@@ -65,14 +65,18 @@ describe('a group coordinator backed by a real partition log', () => {
     const response = { kind: 'diverged', epoch: leaderEpoch(1), endOffset: offset(1) } as const;
     const { streams: stream } = driver.state;
     driver.step({ kind: 'open-responded', stream, leaderEpoch: leaderEpoch(2), response });
-    const shard = await coordinate(3, [1]);
-    expect(await world.run(shard.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(7);
+    const coordinator = await coordinate(3, [1]);
+    expect(await world.run(coordinator.read('g', (state) => state?.offsets.get(key)?.offset))).toBe(
+      7,
+    );
   });
 
   it('fails a commit stalled below min ISR as maybe-written when leadership ends', async () => {
     const { world, driver, lead, coordinate } = await replica();
-    const shard = await coordinate(1, [1, 2]);
-    const outcome = shard.commit('g', commitRequest('', -1, 7)).catch((error: unknown) => error);
+    const coordinator = await coordinate(1, [1, 2]);
+    const outcome = coordinator
+      .commit('g', commitRequest('', -1, 7))
+      .catch((error: unknown) => error);
     await world.settle();
     const alone = {
       leaderEpoch: leaderEpoch(1),
@@ -81,23 +85,23 @@ describe('a group coordinator backed by a real partition log', () => {
     };
     driver.step({ kind: 'metadata', metadata: metadata({ ...alone, leader: nodeId(1) }) });
     await world.settle();
-    expect(shard.isReady).toBe(true);
+    expect(coordinator.isReady).toBe(true);
     lead(2, 3, [2]);
     expect(await world.run(outcome)).toMatchObject({ outcome: 'maybe-written' });
   });
 
   it('rejects commits while the disk is full, without disconnecting members', async () => {
     const { world, failures, coordinate } = await replica();
-    const shard = await coordinate(1, [1]);
+    const coordinator = await coordinate(1, [1]);
     const connection = new FakeConnection();
-    shard.join('g', joinRequest('m1', ['a']), connection);
+    coordinator.join('g', joinRequest('m1', ['a']), connection);
     const commitWith = async (capacityBytes: number) => {
       world.disk.capacityBytes = capacityBytes;
       await world.settle(1_000);
       // Reading the free space triggers an asynchronous refresh.
       void world.directory.space.freeBytes;
       await world.settle();
-      return world.run(shard.commit('g', commitRequest('m1', 1, 7)));
+      return world.run(coordinator.commit('g', commitRequest('m1', 1, 7)));
     };
     const { capacityBytes, usedBytes } = world.disk;
     const { reserveBytes } = world.directory.limits;
@@ -113,14 +117,14 @@ describe('a group coordinator backed by a real partition log', () => {
   it('rejects commits with OVERLOADED while other topics saturate the disk, without disconnecting members', async () => {
     const large = batch({ baseOffset: 0, payload: 200_000 });
     const { world, failures, coordinate } = await replica({ maxUnstoredBytes: large.length });
-    const shard = await coordinate(1, [1]);
+    const coordinator = await coordinate(1, [1]);
     const connection = new FakeConnection();
-    shard.join('g', joinRequest('m1', ['a']), connection);
+    coordinator.join('g', joinRequest('m1', ['a']), connection);
     const other = await world.create(1);
     await world.settle();
     world.stores.flushMs = 1_000;
     other.append([large]);
-    const commit = () => world.run(shard.commit('g', commitRequest('m1', 1, 7)));
+    const commit = () => world.run(coordinator.commit('g', commitRequest('m1', 1, 7)));
     await expect(commit()).rejects.toMatchObject({ code: 'OVERLOADED', outcome: 'not-written' });
     await world.settle(5_000);
     expect(await commit()).toEqual([undefined]);
@@ -131,13 +135,13 @@ describe('a group coordinator backed by a real partition log', () => {
     tags: 'slow',
   }, async () => {
     const { world, failures, coordinate } = await replica();
-    const shard = await coordinate(1, [1]);
+    const coordinator = await coordinate(1, [1]);
     const connection = new FakeConnection();
-    shard.join('g', joinRequest('m1', ['a']), connection);
+    coordinator.join('g', joinRequest('m1', ['a']), connection);
     const commit = commitRequest('m1', 1, 7);
     const metadata = 'x'.repeat(7 * 2 ** 20);
     const long = { ...commit, offsets: commit.offsets.map((entry) => ({ ...entry, metadata })) };
-    const commits = Array.from({ length: 5 }, () => shard.commit('g', long));
+    const commits = Array.from({ length: 5 }, () => coordinator.commit('g', long));
     const outcomes = await world.run(Promise.allSettled(commits));
     expect([failures, connection.ended]).toEqual([[], undefined]);
     expect(outcomes.at(-1)).toMatchObject({ reason: { code: 'OVERLOADED' } });
@@ -145,8 +149,9 @@ describe('a group coordinator backed by a real partition log', () => {
 
   it('appends batches that pin at most twice their size in memory', async () => {
     const { world, driver, coordinate } = await replica();
-    const shard = await coordinate(1, [1]);
-    for (let at = 0; at < 20; at++) await world.run(shard.commit('g', commitRequest('', -1, at)));
+    const coordinator = await coordinate(1, [1]);
+    for (let at = 0; at < 20; at++)
+      await world.run(coordinator.commit('g', commitRequest('', -1, at)));
     const batches = await driver.log.read(offset(0), {
       maxBytes: 1e6,
       below: driver.log.endOffset,
@@ -157,12 +162,12 @@ describe('a group coordinator backed by a real partition log', () => {
 
   it('yields to the event loop within a batch of many records', { tags: 'slow' }, async () => {
     const { world, driver, coordinate } = await replica();
-    const shard = await coordinate(1, [1]);
+    const coordinator = await coordinate(1, [1]);
     const commit = commitRequest('', -1, 7);
     const offsets = Array.from({ length: 6_000 }, (_, at) =>
       commit.offsets.map((entry) => ({ ...entry, partition: partitionKey(topicIdFor('a'), at) })),
     ).flat();
-    await world.run(shard.commit('g', { ...commit, offsets }));
+    await world.run(coordinator.commit('g', { ...commit, offsets }));
     let [records, inFirstTick] = [0, 0];
     const loaded = new PartitionCoordinatorLog(driver, leaderEpoch(1), world.clock).load(() => {
       if (records++ === 0)
@@ -178,10 +183,10 @@ describe('a group coordinator backed by a real partition log', () => {
 
   it('yields to the event loop while loading a long log from memory', async () => {
     const { world, driver, coordinate } = await replica();
-    const shard = await coordinate(1, [1]);
+    const coordinator = await coordinate(1, [1]);
     const commit = commitRequest('', -1, 7);
     const offsets = commit.offsets.map((entry) => ({ ...entry, metadata: 'x'.repeat(200_000) }));
-    for (const _ of 'ab') await world.run(shard.commit('g', { ...commit, offsets }));
+    for (const _ of 'ab') await world.run(coordinator.commit('g', { ...commit, offsets }));
     expect(driver.log.isInMemory(offset(0))).toBe(true);
     const order: string[] = [];
     const loaded = new PartitionCoordinatorLog(driver, leaderEpoch(1), world.clock).load(() => {
@@ -194,18 +199,21 @@ describe('a group coordinator backed by a real partition log', () => {
 });
 
 describe('coordinator lease', () => {
-  type Send = (shard: GroupShard, onResponse: () => void) => void;
+  type Send = (coordinator: GroupCoordinator, onResponse: () => void) => void;
 
   describe.each([
     ['a process stall', 'stall'],
     ['a leadership transfer', 'transfer'],
   ] as const)('after %s', (_how, disruption) => {
     it.each<[string, Send]>([
-      ['a heartbeat', (shard, onResponse) => shard.heartbeat('g', 'm1', onResponse)],
-      ['a read', (shard, onResponse) => void shard.read('g', () => 0).then(onResponse, () => {})],
+      ['a heartbeat', (coordinator, onResponse) => coordinator.heartbeat('g', 'm1', onResponse)],
+      [
+        'a read',
+        (coordinator, onResponse) => void coordinator.read('g', () => 0).then(onResponse, () => {}),
+      ],
     ])('does not rely on the broker lease to respond to %s', async (_, send) => {
       const { world, manager, driver, leaderEpoch, ...disruptions } = await startManagedLeader();
-      const shard = new GroupShard({
+      const coordinator = new GroupCoordinator({
         pool: createStatePools().open('groups', '__groups/0'),
         log: new PartitionCoordinatorLog(driver, leaderEpoch, world.clock),
         clock: world.clock,
@@ -214,14 +222,14 @@ describe('coordinator lease', () => {
         logger: silentLogger,
         onFailed: () => undefined,
       });
-      await world.run(shard.load());
+      await world.run(coordinator.load());
       let responses = 0;
-      send(shard, () => responses++);
+      send(coordinator, () => responses++);
       await world.settle();
       expect(responses).toBe(1);
 
       await disruptions[disruption]();
-      send(shard, () => responses++);
+      send(coordinator, () => responses++);
       await world.settle();
       expect(responses).toBe(1);
       manager.stop();

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { until } from '../../../../broker/testing/cluster-view.ts';
 import { connect } from '../../../../client/index.ts';
-import { groupShardCount, groupsTopic } from '../../../../proto/metadata/topic-name.ts';
-import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
+import { groupsTopic, groupsTopicPartitions } from '../../../../proto/metadata/topic-name.ts';
+import { internalPartition } from '../../../../proto/records/internal-partition.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../../support/backup-commands.ts';
 import { startSingleNode } from '../../main/single-node.ts';
@@ -23,7 +23,7 @@ async function start(data: string) {
 it("health reports a corrupt file in a coordinator's only replica, and its advice works", async () => {
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
-  const partition = shardOfKey('billing', groupShardCount);
+  const partition = internalPartition('billing', groupsTopicPartitions);
   let log: string;
   {
     await using node = await start(root);

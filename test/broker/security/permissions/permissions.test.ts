@@ -38,7 +38,7 @@ import { acl, denial } from '../../../support/acls.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { FakeMetadata, serveApi } from '../../api/api-fixture.ts';
 import { type Caller, type SecuredNode, startSecuredNode } from '../secured-node.ts';
-import { everyShard, grpc, kafka, type Row } from './row.ts';
+import { everyCoordinator, grpc, kafka, type Row } from './row.ts';
 import { permissionTable } from './table.ts';
 
 let node: SecuredNode;
@@ -313,7 +313,7 @@ describe('a long poll', () => {
 describe('transactions', () => {
   it('with generated IDs are not listed to others who may use such IDs', async () => {
     await node.root.producer().transaction(() => undefined);
-    const list = everyShard((partition) =>
+    const list = everyCoordinator((partition) =>
       grpc(transactionService.listTransactions, { partition }),
     );
     await node.setAcls(acl(`write transactional-id ${anonymousTransactionPrefix}*`));

@@ -92,8 +92,8 @@ export function open(row: Row): Row {
   return { ...row, needs: [], isPublic: true };
 }
 
-/** Sends a request to each shard of a coordinator. Shards beyond the last one just fail. */
-export function everyShard(rowFor: (shard: PartitionNumber) => Row): Row {
+/** Sends a request to each coordinator of one kind. Partitions beyond the last one just fail. */
+export function everyCoordinator(rowFor: (partition: PartitionNumber) => Row): Row {
   const others = Array.from({ length: 15 }, (_, index) => rowFor(partitionNumber(index + 1)));
   const first = rowFor(partitionNumber(0));
   return {

@@ -92,7 +92,7 @@ import {
 import { nodeId, partitionNumber, producerId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, producerEpoch } from '../../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
-import { everyShard, grpc, http, kafka, listing, open, type Row } from './row.ts';
+import { everyCoordinator, grpc, http, kafka, listing, open, type Row } from './row.ts';
 
 const orders = { topicId: noTopicId, topic: 'orders', partition: partitionNumber(0) };
 const read = { ...orders, offset: offset(0), maxBytes: 1_000 };
@@ -302,7 +302,7 @@ const grpcRows = [
   grpc(transactionService.endTransaction, { transaction }, 'write transactional-id absent'),
   listing(
     'checkout',
-    everyShard((partition) =>
+    everyCoordinator((partition) =>
       grpc(
         transactionService.listTransactions,
         { partition },
@@ -336,7 +336,7 @@ const grpcRows = [
   grpc(lockService.watchLock, claim, 'describe lock leader'),
   listing(
     'leader',
-    everyShard((shard) => grpc(lockService.listLocks, { shard }, 'describe lock leader')),
+    everyCoordinator((shard) => grpc(lockService.listLocks, { shard }, 'describe lock leader')),
   ),
   grpc(lockService.fencePartition, { ...orders, guard }, 'write lock absent', 'write topic orders'),
   grpc(

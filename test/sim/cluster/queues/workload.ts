@@ -9,7 +9,7 @@ import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
 import { type AcknowledgeType, deliverAtHeader } from '../../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
-import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../../proto/records/internal-partition.ts';
 import { waitUntil } from '../../../../proto/runtime/wait-until.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { type JobSpec, type ObservedDelivery, QueueHistory } from '../../checkers/queue-history.ts';
@@ -357,9 +357,9 @@ export class SimQueues {
   async #operate({ admin }: Client): Promise<void> {
     const { world, brokers, image, swarm } = this.#cluster;
     const random = this.#random;
-    const shard = {
+    const statePartition = {
       topic: queuesTopic,
-      partition: shardOfKey(
+      partition: internalPartition(
         image.queues.get(queue)?.queueId ?? '',
         swarm.coordinators?.partitions ?? 1,
       ),
@@ -370,7 +370,7 @@ export class SimQueues {
       await world.sleep(random.below(2_500))
     ) {
       await admin
-        .electLeader(choose(random, [jobsPartition, shard]), {
+        .electLeader(choose(random, [jobsPartition, statePartition]), {
           leader: choose(random, brokers).id,
           timeoutMs: 500,
         })

@@ -1,12 +1,12 @@
 /** The `--locks` variant: contenders with skewed clocks that pause, while coordinators change. */
 
-import { lockShardCount } from '../../../../broker/coordinator/lock/core/lock-table.ts';
+import { locksTopicPartitions } from '../../../../broker/coordinator/lock/core/lock-table.ts';
 import { type Client, openClient } from '../../../../client/client.ts';
 import type { ClientRuntime } from '../../../../client/connection/connection-pool.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../../proto/metadata/topic-name.ts';
 import type { PartitionNumber } from '../../../../proto/model/ids.ts';
-import { shardOfKey } from '../../../../proto/records/shard-of-key.ts';
+import { internalPartition } from '../../../../proto/records/internal-partition.ts';
 import {
   Contender,
   contendedLock,
@@ -138,7 +138,7 @@ export class SimLocks {
     const { signal } = this.#stop;
     const random = this.#random.fork('transfers');
     const targets = [
-      { topic: locksTopic, partition: this.#shard },
+      { topic: locksTopic, partition: this.#lockPartition },
       { topic: guardedTopic, partition: 0 },
     ];
     while (!signal.aborted) {
@@ -151,16 +151,17 @@ export class SimLocks {
     await client.close();
   }
 
-  get #shard(): PartitionNumber {
-    return shardOfKey(
+  get #lockPartition(): PartitionNumber {
+    return internalPartition(
       contendedLock,
-      this.#cluster.swarm.coordinators?.partitions ?? lockShardCount,
+      this.#cluster.swarm.coordinators?.partitions ?? locksTopicPartitions,
     );
   }
 
   get #coordinatorEpoch(): number {
     return (
-      topicNamed(this.#cluster.image, locksTopic)?.partitions.get(this.#shard)?.leaderEpoch ?? 0
+      topicNamed(this.#cluster.image, locksTopic)?.partitions.get(this.#lockPartition)
+        ?.leaderEpoch ?? 0
     );
   }
 

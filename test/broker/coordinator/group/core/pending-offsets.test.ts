@@ -22,7 +22,7 @@ import {
 import { emptyImage } from '../../../../../proto/metadata/image.ts';
 import { producerId } from '../../../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../../../proto/model/offset.ts';
-import { commitRequest, key } from '../shard-fixture.ts';
+import { commitRequest, key } from '../coordinator-fixture.ts';
 
 /** A group whose records all pass through the codec, as in a failover. */
 function storedGroup() {

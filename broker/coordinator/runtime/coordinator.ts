@@ -4,17 +4,17 @@ import { type Steps } from '../../../proto/model/steps.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import {
   type CommitCallback,
+  DecisionWriter,
+  type DecisionWriterOptions,
   type EncodedDecision,
-  ShardWriter,
-  type ShardWriterOptions,
-} from './shard-writer.ts';
+} from './decision-writer.ts';
 import type { StateMachine } from './state-machine.ts';
 import { UnreadableRecords } from './unreadable-records.ts';
 
-export interface ShardOptions extends ShardWriterOptions {
-  /** Follows the shard's state. An operation that adds state checks it before writing. */
+export interface CoordinatorOptions extends DecisionWriterOptions {
+  /** Follows the coordinator's state. An operation that adds state checks it before writing. */
   readonly pool: StatePool;
-  /** Called when a failed append has closed the shard. This broker may still be the leader. */
+  /** Called when a failed append has closed the coordinator. This broker may still be the leader. */
   onFailed(cause: HighwaterError): void;
 }
 
@@ -24,25 +24,25 @@ export interface ShardOptions extends ShardWriterOptions {
  *
  * Records are applied immediately, so the next decision builds on them. Responses, including those
  * to reads, wait until every earlier record is committed. A client therefore never sees state that
- * a failover could roll back. A failed append closes the shard, so operations check that the log is
- * writable before they write.
+ * a failover could roll back. A failed append closes the coordinator, so operations check that the
+ * log is writable before they write.
  */
-export abstract class CoordinatorShard<State, Change> {
+export abstract class Coordinator<State, Change> {
   readonly pool: StatePool;
   protected readonly state: State;
-  protected readonly writer: ShardWriter<Change>;
+  protected readonly writer: DecisionWriter<Change>;
   readonly #machine: StateMachine<State, Change>;
-  readonly #options: ShardOptions;
+  readonly #options: CoordinatorOptions;
   readonly #unreadable: UnreadableRecords<State, Change>;
   #phase: 'loading' | 'unreadable' | 'ready' | 'closed' = 'loading';
 
-  constructor(machine: StateMachine<State, Change>, options: ShardOptions) {
+  constructor(machine: StateMachine<State, Change>, options: CoordinatorOptions) {
     this.#machine = withCharges(machine, options.pool);
     this.#options = options;
     this.pool = options.pool;
     this.state = machine.initialState();
     this.#unreadable = new UnreadableRecords(this.#machine, this.state);
-    this.writer = new ShardWriter(machine, options, (cause) => {
+    this.writer = new DecisionWriter(machine, options, (cause) => {
       this.close();
       options.onFailed(cause);
     });
@@ -52,7 +52,7 @@ export abstract class CoordinatorShard<State, Change> {
     return this.#phase === 'ready' && this.#options.log.isLeader;
   }
 
-  /** The records that keep the shard from serving, if its load has found any. */
+  /** The records that keep the coordinator from serving, if its load has found any. */
   get unreadable(): Pick<UnreadableRecords<State, Change>, 'count' | 'list'> | undefined {
     return this.#phase === 'unreadable' ? this.#unreadable : undefined;
   }
@@ -67,7 +67,7 @@ export abstract class CoordinatorShard<State, Change> {
     this.onLoaded();
   }
 
-  /** Replaces the unreadable records in the log. Whatever the outcome, the shard must be loaded anew. */
+  /** Replaces the unreadable records in the log. Whatever the outcome, a new load must follow. */
   async discardUnreadable(): Promise<void> {
     this.#phase = 'loading';
     this.writer.checkWritable();
@@ -88,7 +88,7 @@ export abstract class CoordinatorShard<State, Change> {
   }
 
   /**
-   * Makes time-driven decisions, such as timeouts. Called periodically while the shard is ready.
+   * Makes time-driven decisions, such as timeouts. Called periodically while the coordinator is ready.
    */
   abstract tick(): void;
 
@@ -100,12 +100,12 @@ export abstract class CoordinatorShard<State, Change> {
 
   protected abstract onClosed(error: HighwaterError): void;
 
-  /** Returns the trigger of a loop over the state, which runs in slices for as long as the shard is ready. */
+  /** Returns the trigger of a loop over the state, which runs in slices while `isReady`. */
   protected job(operation: string, pass: () => Steps): () => void {
     return slicedJob({ clock: this.#options.clock, operation, isActive: () => this.isReady }, pass);
   }
 
-  /** Throws unless the shard can accept a request. */
+  /** Throws unless the coordinator can accept a request. */
   protected checkReady(): void {
     if (this.#phase === 'loading') throw coordinatorLoading();
     if (this.#phase === 'unreadable')
@@ -120,7 +120,7 @@ export abstract class CoordinatorShard<State, Change> {
   /**
    * Applies and appends one decision. Its effects belong in `onCommitted`, and must be idempotent
    * because `onLoaded` may repeat them. A decision that cannot be stored never reaches the log. It
-   * reloads the shard, because the caller may already have acted on it.
+   * reloads the coordinator, because the caller may already have acted on it.
    */
   protected write(records: readonly Change[], onCommitted: CommitCallback): void {
     this.applyDecision(records, this.writer.encode(records), onCommitted);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeGroupRecord } from '../../../../broker/coordinator/group/record-codec.ts';
 import type { StoredRecord } from '../../../../broker/coordinator/runtime/state-machine.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
-import { loadShard } from '../group/shard-fixture.ts';
+import { loadCoordinator } from '../group/coordinator-fixture.ts';
 
 const head = encodeGroupRecord({ kind: 'head', group: 'g', generation: 4, assignor: 'range' });
 const spoiled = { key: head.key, value: Buffer.of(0xff) };
@@ -14,32 +14,32 @@ function batchOf(...records: StoredRecord[]): Buffer {
   return builder.seal();
 }
 
-describe('CoordinatorShard', () => {
+describe('Coordinator', () => {
   it('lists unknown and malformed records instead of serving without them', async () => {
-    const { shard } = await loadShard([batchOf(head, spoiled, unknown)]);
-    expect(shard.unreadable?.list(10)).toMatchObject([
+    const { coordinator } = await loadCoordinator([batchOf(head, spoiled, unknown)]);
+    expect(coordinator.unreadable?.list(10)).toMatchObject([
       { subject: 'group "g"' },
       { subject: 'key 0x0863' },
     ]);
-    await expect(shard.read('g', () => 0)).rejects.toThrow('highwater cluster health');
+    await expect(coordinator.read('g', () => 0)).rejects.toThrow('highwater cluster health');
   });
 
   it('ignores unreadable records that compaction would remove', async () => {
-    const { shard } = await loadShard([
+    const { coordinator } = await loadCoordinator([
       batchOf(spoiled, unknown, head, { ...unknown, value: null }),
     ]);
-    expect(shard.isReady).toBe(true);
+    expect(coordinator.isReady).toBe(true);
   });
 
   it('loads after a repair, whether or not the log has been compacted since', async () => {
     const before = batchOf(head, spoiled, unknown);
-    const { shard, log, time } = await loadShard([before]);
-    const repairing = shard.discardUnreadable();
+    const { coordinator, log, time } = await loadCoordinator([before]);
+    const repairing = coordinator.discardUnreadable();
     await time.advance(1);
     log.acknowledge();
     await repairing;
     for (const batches of [log.batches, log.batches.slice(1)]) {
-      const repaired = (await loadShard(batches)).shard;
+      const repaired = (await loadCoordinator(batches)).coordinator;
       expect(repaired.isReady).toBe(true);
       expect([...repaired.peekAll()]).toMatchObject([{ group: 'g', generation: 5 }]);
     }

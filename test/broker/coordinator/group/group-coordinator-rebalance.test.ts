@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { findTopicChange } from '../../../../broker/coordinator/group/subscriptions.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { totalLength } from '../../../../proto/model/buffer-retention.ts';
 import { after, state } from '../../../proto/metadata/metadata-builders.ts';
+import { FakeConnection, loadCoordinator } from './coordinator-fixture.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
-import { FakeConnection, loadShard } from './shard-fixture.ts';
 
 describe('group coordinator on a topic change', () => {
   const before = imageWithTopics({ a: 1, z: 1 });
@@ -20,34 +20,34 @@ describe('group coordinator on a topic change', () => {
     ['without subscribers is created', imageWithTopics({ a: 1, c: 1, z: 1 }), []],
   ])('rebalances only the subscribed groups when a topic %s', async (_, changed, groups) => {
     let image = before;
-    const { time, log, shard } = await loadShard([], () => image);
+    const { time, log, coordinator } = await loadCoordinator([], () => image);
     const subscription = { topics: [], pattern: '[ab]' };
-    shard.join('named', joinRequest('m1', ['z']), new FakeConnection());
-    shard.join('named', joinRequest('m2', ['a']), new FakeConnection());
-    shard.join('matched', joinRequest('m1', [], { subscription }), new FakeConnection());
-    shard.join('other', joinRequest('m1', ['z']), new FakeConnection());
+    coordinator.join('named', joinRequest('m1', ['z']), new FakeConnection());
+    coordinator.join('named', joinRequest('m2', ['a']), new FakeConnection());
+    coordinator.join('matched', joinRequest('m1', [], { subscription }), new FakeConnection());
+    coordinator.join('other', joinRequest('m1', ['z']), new FakeConnection());
     const generations = async () => {
-      const reading = shard.readAll(({ group, generation }) => [group, generation] as const);
+      const reading = coordinator.readAll(({ group, generation }) => [group, generation] as const);
       await time.advance(1);
       log.acknowledge();
       return new Map(await reading);
     };
     const first = await generations();
     image = changed;
-    shard.topicsChanged(findTopicChange(before, image));
+    coordinator.topicsChanged(findTopicChange(before, image));
     const rebalanced = [...(await generations())].filter(([group, at]) => at !== first.get(group));
     expect(rebalanced.map(([group]) => group)).toEqual(groups);
   });
 
   it('does not rebalance a group whose subscribed topics are unchanged', async () => {
     let image = before;
-    const { time, log, shard } = await loadShard([], () => image);
-    shard.join('g', joinRequest('m1', ['a']), new FakeConnection());
+    const { time, log, coordinator } = await loadCoordinator([], () => image);
+    coordinator.join('g', joinRequest('m1', ['a']), new FakeConnection());
     await time.advance(1);
-    // A rebalance would be visible: it would assign the second partition, which the shard has not
+    // A rebalance would be visible: it would assign the second partition, which the coordinator has not
     // seen.
     image = imageWithTopics({ a: 2, b: 1 });
-    shard.topicsChanged(findTopicChange(imageWithTopics({ a: 2 }), image));
+    coordinator.topicsChanged(findTopicChange(imageWithTopics({ a: 2 }), image));
     await time.advance(1);
     expect(log.batches).toHaveLength(1);
   });
@@ -61,20 +61,20 @@ describe('group coordinator under a write backlog', () => {
    */
   const groupBytes = 3_200 * 100;
 
-  type Fixture = Awaited<ReturnType<typeof loadShard>>;
+  type Fixture = Awaited<ReturnType<typeof loadCoordinator>>;
 
   async function afterJoinBurst(): Promise<Fixture> {
-    const fixture = await loadShard([], () => image);
+    const fixture = await loadCoordinator([], () => image);
     for (const name of names)
-      fixture.shard.join('g', joinRequest(name, ['a']), new FakeConnection());
+      fixture.coordinator.join('g', joinRequest(name, ['a']), new FakeConnection());
     await fixture.time.advance(1);
     return fixture;
   }
 
   /** The size of each member's target assignment after the next tick. */
-  async function targets({ time, log, shard }: Fixture): Promise<number[] | undefined> {
-    shard.tick();
-    const reading = shard.read('g', (state) => state && [...state.members.values()]);
+  async function targets({ time, log, coordinator }: Fixture): Promise<number[] | undefined> {
+    coordinator.tick();
+    const reading = coordinator.read('g', (state) => state && [...state.members.values()]);
     await time.advance(1);
     log.acknowledge();
     return (await reading)?.map(({ target }) => target.size);
@@ -84,16 +84,16 @@ describe('group coordinator under a write backlog', () => {
     const fixture = await afterJoinBurst();
     expect(await targets(fixture)).toEqual(names.map(() => 400));
     expect(totalLength(fixture.log.batches.splice(0))).toBeLessThan(3 * groupBytes);
-    for (const name of names.slice(2)) fixture.shard.leave('g', name);
+    for (const name of names.slice(2)) fixture.coordinator.leave('g', name);
     expect(await targets(fixture)).toEqual([1_600, 1_600]);
     expect(totalLength(fixture.log.batches)).toBeLessThan(3 * groupBytes);
   });
 
   it('runs a deferred rebalance after a failover without reassigning held partitions', async () => {
     const before = await afterJoinBurst();
-    const after = await loadShard(before.log.batches, () => image);
+    const after = await loadCoordinator(before.log.batches, () => image);
     const connection = new FakeConnection();
-    after.shard.join('g', joinRequest('m1', ['a']), connection);
+    after.coordinator.join('g', joinRequest('m1', ['a']), connection);
     expect(await targets(after)).toEqual(names.map(() => 400));
     expect(connection.assignments.map(([, held]) => held)).toEqual([0]);
   });
@@ -102,9 +102,9 @@ describe('group coordinator under a write backlog', () => {
     tags: 'slow',
   }, async () => {
     const large = imageWithTopics({ a: 3_200, b: 37_000 });
-    const { shard } = await loadShard([], () => large);
-    shard.join('g', joinRequest('m0', ['a']), new FakeConnection());
-    expect(() => shard.join('g', joinRequest('m1', ['b']), new FakeConnection())).toThrow(
+    const { coordinator } = await loadCoordinator([], () => large);
+    coordinator.join('g', joinRequest('m0', ['a']), new FakeConnection());
+    expect(() => coordinator.join('g', joinRequest('m1', ['b']), new FakeConnection())).toThrow(
       'at most 40000',
     );
   });
@@ -114,10 +114,10 @@ describe('group coordinator under a write backlog', () => {
     ['a reconnecting member', 'first'],
   ])('does not assign its old topics to %s that changed its subscription', async (_, name) => {
     const both = imageWithTopics({ a: 4, b: 2 });
-    const { time, log, shard } = await loadShard([], () => both, 0);
-    shard.join('g', joinRequest('first', ['a'], { instanceId: 'one' }), new FakeConnection());
+    const { time, log, coordinator } = await loadCoordinator([], () => both, 0);
+    coordinator.join('g', joinRequest('first', ['a'], { instanceId: 'one' }), new FakeConnection());
     const connection = new FakeConnection();
-    shard.join('g', joinRequest(name, ['b'], { instanceId: 'one' }), connection);
+    coordinator.join('g', joinRequest(name, ['b'], { instanceId: 'one' }), connection);
     await time.advance(1);
     log.acknowledge();
     expect(connection.assignments.map(([, held]) => held)).toEqual([2]);
@@ -130,28 +130,28 @@ describe('group coordinator with a slow pattern', () => {
   const matching = (pattern: string) =>
     joinRequest('m', [], { subscription: { topics: [], pattern } });
   const slow = matching('.{2,400}');
-  const targetSizes = (shard: GroupShard) =>
-    Array.from(shard.peekAll(), ({ members }) => members.get('m')?.target.size);
+  const targetSizes = (coordinator: GroupCoordinator) =>
+    Array.from(coordinator.peekAll(), ({ members }) => members.get('m')?.target.size);
 
   it('drops the old topics at once, and serves other groups until it can assign the new ones', async () => {
-    const { time, shard, runFor } = await loadShard([], () => image);
-    shard.join('slow', joinRequest('m', ['a']), new FakeConnection());
-    shard.join('slow', slow, new FakeConnection());
+    const { time, coordinator, runFor } = await loadCoordinator([], () => image);
+    coordinator.join('slow', joinRequest('m', ['a']), new FakeConnection());
+    coordinator.join('slow', slow, new FakeConnection());
     await time.advance(15);
-    shard.join('quick', matching('a'), new FakeConnection());
-    expect(targetSizes(shard)).toEqual([0, 1]);
+    coordinator.join('quick', matching('a'), new FakeConnection());
+    expect(targetSizes(coordinator)).toEqual([0, 1]);
     await runFor(600);
-    expect(targetSizes(shard)).toEqual([10, 1]);
+    expect(targetSizes(coordinator)).toEqual([10, 1]);
   });
 
   it('is ready at once after a failover, and keeps the assignment until the pattern is matched', async () => {
-    const first = await loadShard([], () => image);
-    first.shard.join('slow', slow, new FakeConnection());
+    const first = await loadCoordinator([], () => image);
+    first.coordinator.join('slow', slow, new FakeConnection());
     await first.runFor(600);
     const grown = imageWithTopics(Object.fromEntries(names.map((name) => [name, 2])));
-    const { shard, runFor } = await loadShard(first.log.batches, () => grown);
-    expect([shard.isReady, targetSizes(shard)]).toEqual([true, [10]]);
+    const { coordinator, runFor } = await loadCoordinator(first.log.batches, () => grown);
+    expect([coordinator.isReady, targetSizes(coordinator)]).toEqual([true, [10]]);
     await runFor(600);
-    expect(targetSizes(shard)).toEqual([20]);
+    expect(targetSizes(coordinator)).toEqual([20]);
   });
 });

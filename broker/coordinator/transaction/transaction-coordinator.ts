@@ -6,8 +6,8 @@ import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
-import type { CommitCallback } from '../runtime/shard-writer.ts';
+import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';
+import type { CommitCallback } from '../runtime/decision-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
 import { ConnectionFence } from './core/connection-fence.ts';
 import type { MarkerOrder } from './core/producer-admission.ts';
@@ -39,7 +39,7 @@ import {
 } from './core/transitions.ts';
 import { decodeTransactionRecord, encodeTransactionRecord } from './record-codec.ts';
 
-export interface TransactionShardOptions extends ShardOptions {
+export interface TransactionCoordinatorOptions extends CoordinatorOptions {
   readonly logger: Logger;
   readonly counters: TransactionCounters;
   readonly maxEpoch: number;
@@ -97,8 +97,8 @@ const markerWaitMs = 1_000;
 const markerConcurrency = 128;
 
 /** The transactional IDs of one `__transactions` partition. */
-export class TransactionShard extends CoordinatorShard<Transactions, TransactionRecord> {
-  readonly #options: TransactionShardOptions;
+export class TransactionCoordinator extends Coordinator<Transactions, TransactionRecord> {
+  readonly #options: TransactionCoordinatorOptions;
   readonly #stop = new AbortController();
   readonly #connections: ConnectionFence;
   /** When each open transaction times out, on the monotonic clock. */
@@ -109,7 +109,7 @@ export class TransactionShard extends CoordinatorShard<Transactions, Transaction
     { readonly requests: EnlistRequest[]; readonly result: Promise<number> }
   >();
 
-  constructor(options: TransactionShardOptions) {
+  constructor(options: TransactionCoordinatorOptions) {
     super(transactionStateMachine, options);
     this.#options = options;
     this.#connections = new ConnectionFence(options.clock.now());

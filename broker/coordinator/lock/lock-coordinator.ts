@@ -4,7 +4,7 @@ import { type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
+import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';
 import {
   type ClaimRef,
   type ClaimTerms,
@@ -24,7 +24,7 @@ import {
 } from './core/lock-table.ts';
 import { lockMachine } from './lock-machine.ts';
 
-export interface LockShardOptions extends ShardOptions {
+export interface LockCoordinatorOptions extends CoordinatorOptions {
   readonly partition: number;
   /** How long a deposed coordinator may still believe that it leads. */
   readonly brokerLeaseMs: number;
@@ -44,13 +44,13 @@ export interface LockWait {
 }
 
 /** Serves the locks of one `__locks` partition. The decisions are in `core/lock-table.ts`. */
-export class LockShard extends CoordinatorShard<LockTable, LockRecord> {
-  readonly #options: LockShardOptions;
+export class LockCoordinator extends Coordinator<LockTable, LockRecord> {
+  readonly #options: LockCoordinatorOptions;
   readonly #clock: Clock;
   /** By lock name: called after each change of that lock. */
   readonly #listeners = new Map<string, Set<() => void>>();
 
-  constructor(options: LockShardOptions) {
+  constructor(options: LockCoordinatorOptions) {
     super(lockMachine, options);
     this.#options = options;
     this.#clock = options.clock;

@@ -1,13 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import type { Poll } from '../../../../broker/coordinator/group/core/polling.ts';
+import {
+  commitRequest,
+  FakeConnection,
+  key,
+  loadCoordinator,
+  orCode,
+} from './coordinator-fixture.ts';
 import { joinRequest } from './group-builders.ts';
-import { commitRequest, FakeConnection, key, loadShard, orCode } from './shard-fixture.ts';
 
-async function openShard(batches?: readonly Buffer[]) {
-  const loaded = await loadShard(batches);
+async function openCoordinator(batches?: readonly Buffer[]) {
+  const loaded = await loadCoordinator(batches);
   const poll = (memberId: string, epoch: number, changes: Partial<Poll> = {}) =>
     loaded.settle(
-      loaded.shard.poll('g', {
+      loaded.coordinator.poll('g', {
         memberId,
         epoch,
         instanceId: '',
@@ -23,9 +29,9 @@ async function openShard(batches?: readonly Buffer[]) {
 
 describe('KIP-848 members', () => {
   it('receive a partition only after its owner has released it, which fences that owner', async () => {
-    const { shard, settle, poll, join } = await openShard();
+    const { coordinator, settle, poll, join } = await openCoordinator();
     const [x, y] = [await join('x'), await join('y')];
-    const commit = () => settle(shard.commit('g', commitRequest('x', x.epoch, 1)));
+    const commit = () => settle(coordinator.commit('g', commitRequest('x', x.epoch, 1)));
     const revoking = await poll('x', x.epoch);
     expect(revoking).toMatchObject({ epoch: x.epoch, assigned: { length: 2 } });
     expect([y.assigned, (await poll('y', y.epoch)).assigned]).toEqual([[], undefined]);
@@ -36,18 +42,18 @@ describe('KIP-848 members', () => {
   });
 
   it('can repeat a heartbeat whose response was lost in a failover, but are fenced at other epochs', async () => {
-    const old = await openShard();
+    const old = await openCoordinator();
     const { epoch } = await old.join('x');
     await old.join('y');
     const owned = new Set((await old.poll('x', epoch)).assigned);
     const lost = await old.poll('x', epoch, { owned });
-    const { poll } = await openShard(old.log.batches);
+    const { poll } = await openCoordinator(old.log.batches);
     expect(await poll('x', epoch, { owned })).toEqual(lost);
     expect(await orCode(poll('x', lost.epoch + 1))).toBe('FENCED_MEMBER_EPOCH');
   });
 
   it('are removed if they keep a revoked partition past the rebalance timeout', async () => {
-    const { poll, join, runFor } = await openShard();
+    const { poll, join, runFor } = await openCoordinator();
     const [x, y] = [await join('x'), await join('y')];
     for (let round = 0; round < 2; round++) {
       await poll('x', x.epoch);
@@ -58,7 +64,7 @@ describe('KIP-848 members', () => {
   });
 
   it('are removed after 45 seconds without a heartbeat', async () => {
-    const { poll, join, runFor } = await openShard();
+    const { poll, join, runFor } = await openCoordinator();
     const { epoch } = await join('x');
     await runFor(44_000);
     await poll('x', epoch);
@@ -67,7 +73,7 @@ describe('KIP-848 members', () => {
   });
 
   it('take over an instance ID and its partitions only after its member has left', async () => {
-    const { poll, join } = await openShard();
+    const { poll, join } = await openCoordinator();
     const instanceId = { instanceId: 'i' };
     const { epoch, assigned } = await join('x', instanceId);
     expect(await orCode(join('x2', instanceId))).toBe('UNRELEASED_INSTANCE_ID');
@@ -77,10 +83,10 @@ describe('KIP-848 members', () => {
   });
 
   it('share a group with native members', async () => {
-    const { shard, poll, join } = await openShard();
+    const { coordinator, poll, join } = await openCoordinator();
     const { epoch } = await join('x', { topics: undefined, pattern: '(^a{1})' });
     const native = new FakeConnection();
-    shard.join('g', joinRequest('n', ['a']), native);
+    coordinator.join('g', joinRequest('n', ['a']), native);
     await poll('x', epoch, { owned: new Set((await poll('x', epoch)).assigned) });
     await poll('x', -1);
     expect(native.assignments.map(([, count]) => count)).toEqual([0, 2, 4]);
@@ -91,6 +97,6 @@ describe('KIP-848 members', () => {
     ['INVALID_REGULAR_EXPRESSION', { pattern: '(' }],
     ['INVALID_REQUEST', { topics: undefined }],
   ])('get %s for a bad first heartbeat', async (code, changes) => {
-    expect(await orCode((await openShard()).join('x', changes))).toBe(code);
+    expect(await orCode((await openCoordinator()).join('x', changes))).toBe(code);
   });
 });

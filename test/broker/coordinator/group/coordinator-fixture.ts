@@ -1,6 +1,6 @@
-/** A group shard on an in-memory log that the test acknowledges by hand. */
+/** A group coordinator on an in-memory log that the test acknowledges by hand. */
 import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
-import { GroupShard } from '../../../../broker/coordinator/group/group-shard.ts';
+import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
@@ -73,7 +73,7 @@ export class FakeConnection implements MemberConnection {
 const image = imageWithTopics({ a: 4 });
 export const key = partitionKey(topicIdFor('a'), 0);
 
-export async function loadShard(
+export async function loadCoordinator(
   batches: readonly Buffer[] = [],
   imageNow = () => image,
   busyBytes?: number,
@@ -82,7 +82,7 @@ export async function loadShard(
   const clock = time.clockFor('node');
   const log = new FakeLog(batches);
   const failures: ErrorCode[] = [];
-  const shard = new GroupShard({
+  const coordinator = new GroupCoordinator({
     pool: createStatePools(imageNow).open('groups', '__groups/0', 8),
     log,
     clock,
@@ -92,21 +92,21 @@ export async function loadShard(
     logger: silentLogger,
     onFailed: ({ code }) => failures.push(code),
   });
-  await shard.load();
+  await coordinator.load();
   /** Commits what has been written, and returns the response that was waiting for that. */
   const settle = async <Result>(response: Promise<Result>): Promise<Result> => {
     await Promise.allSettled([response, time.advance(1).then(() => log.acknowledge())]);
     return response;
   };
-  /** Ticks the shard and commits its writes, as the runtime would. */
+  /** Ticks the coordinator and commits its writes, as the runtime would. */
   const runFor = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 200) {
       await time.advance(200);
-      shard.tick();
+      coordinator.tick();
       log.acknowledge();
     }
   };
-  return { time, log, shard, failures, settle, runFor };
+  return { time, log, coordinator, failures, settle, runFor };
 }
 
 /** Resolves to the error code instead of rejecting. */

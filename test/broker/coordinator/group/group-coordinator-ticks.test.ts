@@ -7,8 +7,8 @@ import { record } from '../../../../proto/metadata/records.ts';
 import { topicId } from '../../../../proto/model/ids.ts';
 import { after, uuid } from '../../../proto/metadata/metadata-builders.ts';
 import { countCalls } from '../../../support/count-calls.ts';
+import { FakeConnection, loadCoordinator } from './coordinator-fixture.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';
-import { FakeConnection, loadShard } from './shard-fixture.ts';
 
 const acl = {
   principal: 'User:shop',
@@ -26,16 +26,17 @@ const from = (host: string, pattern = '.*') => ({
   subscriber: { name: 'shop', host, roles: [] },
 });
 
-async function shardWithGroups(count: number, image = () => withAcl) {
-  const loaded = await loadShard([], image);
+async function coordinatorWithGroups(count: number, image = () => withAcl) {
+  const loaded = await loadCoordinator([], image);
   for (let group = 0; group < count; group++)
-    loaded.shard.join(
+    loaded.coordinator.join(
       `g${group}`,
       joinRequest('m', [], { subscription: from('10.0.0.1') }),
       new FakeConnection(),
     );
   await loaded.runFor(200);
-  const members = () => [...loaded.shard.peekAll()].flatMap((group) => [...group.members.values()]);
+  const members = () =>
+    [...loaded.coordinator.peekAll()].flatMap((group) => [...group.members.values()]);
   return { ...loaded, members };
 }
 
@@ -44,11 +45,13 @@ describe('the work of a group coordinator in one tick', () => {
     tags: 'slow',
   }, async () => {
     let image = withAcl;
-    const { shard, time, members } = await shardWithGroups(600, () => image);
+    const { coordinator, time, members } = await coordinatorWithGroups(600, () => image);
     const rebalanced = () => members().filter(({ target }) => target.size === 1).length;
     image = after(image, record('topicDeleted', { topicId: topicIdFor('b') }));
     expect(
-      countCalls(image.acls, 'values', () => shard.topicsChanged(findTopicChange(withAcl, image))),
+      countCalls(image.acls, 'values', () =>
+        coordinator.topicsChanged(findTopicChange(withAcl, image)),
+      ),
     ).toBe(0);
     expect(rebalanced()).toBeLessThan(500);
     await time.advance(1);
@@ -58,11 +61,11 @@ describe('the work of a group coordinator in one tick', () => {
   it('expires members over several ticks, and spares one that is heard from meanwhile', {
     tags: 'slow',
   }, async () => {
-    const { shard, time, members, runFor } = await shardWithGroups(300);
+    const { coordinator, time, members, runFor } = await coordinatorWithGroups(300);
     await runFor(9_600);
     await time.advance(400);
-    shard.tick();
-    shard.heartbeat('g299', 'm');
+    coordinator.tick();
+    coordinator.heartbeat('g299', 'm');
     await time.advance(1);
     expect(members()).toHaveLength(1);
   });

@@ -1,10 +1,10 @@
 /**
- * Writes a shard's decisions to its log. All decisions of one event-loop tick share a batch where
- * they fit, and an atomic decision is never split, so a replay sees all of it or none. Callbacks
- * run in decision order.
+ * Writes a coordinator's decisions to its log. All decisions of one event-loop tick share a batch
+ * where they fit, and an atomic decision is never split, so a replay sees all of it or none.
+ * Callbacks run in decision order.
  *
- * After a failure, nothing more is appended or reported as committed. The shard must be reloaded,
- * because some of the failed records may be in the log anyway.
+ * After a failure, nothing more is appended or reported as committed. The coordinator must be
+ * reloaded, because some of the failed records may be in the log anyway.
  */
 
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
@@ -21,7 +21,7 @@ import type { StateMachine, StoredRecord } from './state-machine.ts';
 /** Called once. No error means that this decision and all earlier ones are committed. */
 export type CommitCallback = (error: HighwaterError | undefined) => void;
 
-export interface ShardWriterOptions {
+export interface DecisionWriterOptions {
   readonly log: CoordinatorLog;
   readonly clock: Clock;
   /** The uncommitted size above which `isBusy` is true. */
@@ -47,7 +47,8 @@ interface Entry extends Chunk {
 const recordOverhead = 64;
 /**
  * The uncommitted size above which requests fail with OVERLOADED. It leaves space for one more
- * batch within the log's limit on unflushed bytes, because a rejected append would close the shard.
+ * batch within the log's limit on unflushed bytes, because a rejected append would close the
+ * coordinator.
  */
 const maxPendingBytes = defaultLogLimits.maxUnstoredBytesPerLog - limits.maxCoordinatorBatchBytes;
 /** Roughly one rebalance of a group with 3,000 partitions. */
@@ -57,7 +58,7 @@ const maxStalledCallbacks = 10_000;
 /** Independent records are written in chunks of this many. A chunk must fit in one batch. */
 const maxChunkRecords = 500;
 
-export class ShardWriter<Change> {
+export class DecisionWriter<Change> {
   readonly #machine: StateMachine<unknown, Change>;
   readonly #log: CoordinatorLog;
   readonly #clock: Clock;
@@ -71,7 +72,7 @@ export class ShardWriter<Change> {
 
   constructor(
     machine: StateMachine<unknown, Change>,
-    options: ShardWriterOptions,
+    options: DecisionWriterOptions,
     onFailure: (cause: HighwaterError) => void,
   ) {
     this.#machine = machine;

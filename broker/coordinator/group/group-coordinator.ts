@@ -7,8 +7,8 @@ import type { ProducerId } from '../../../proto/model/ids.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { runSliced } from '../../../proto/runtime/sliced-work.ts';
-import { CoordinatorShard, type ShardOptions } from '../runtime/coordinator-shard.ts';
-import { type CommitCallback, type EncodedDecision } from '../runtime/shard-writer.ts';
+import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';
+import { type CommitCallback, type EncodedDecision } from '../runtime/decision-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
 import { ClassicGroups } from './classic-groups.ts';
 import { ClassicMembers } from './classic-members.ts';
@@ -82,7 +82,7 @@ export interface PollResult extends Pick<PollStatus, 'epoch' | 'intervalMs'> {
 /** Names a member by its ID, its instance ID, or both. */
 export type MemberRef = Pick<Member, 'memberId' | 'instanceId'>;
 
-export interface GroupShardOptions extends ShardOptions {
+export interface GroupCoordinatorOptions extends CoordinatorOptions {
   readonly image: () => MetadataImage;
   readonly patterns: PatternMatcher;
   readonly logger: Logger;
@@ -129,10 +129,10 @@ const eventMessages = {
  * The consumer groups of one `__groups` partition: their members, assignments and offsets. An
  * operation that adds state takes the name of the principal to charge, by default the anonymous one.
  */
-export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
+export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
   readonly classic: ClassicMembers;
   readonly share: ShareGroups;
-  readonly #options: GroupShardOptions;
+  readonly #options: GroupCoordinatorOptions;
   readonly #sessions: MemberSessions;
   readonly #quota: GroupQuota;
   readonly #classicGroups: ClassicGroups;
@@ -147,7 +147,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
   /** The versions of polling members whose assignment has been sent. */
   readonly #delivered = new WeakSet<Member>();
 
-  constructor(options: GroupShardOptions) {
+  constructor(options: GroupCoordinatorOptions) {
     super(groupStateMachine, options);
     this.#options = options;
     this.#quota = new GroupQuota(this.state, this.pool);
@@ -357,7 +357,7 @@ export class GroupShard extends CoordinatorShard<Groups, GroupRecord> {
     return this.readCommitted((groups) => select(groups.get(group)));
   }
 
-  /** Like `read`, for every group of the shard. Different groups may be read in different ticks. */
+  /** Like `read`, for every group. Different groups may be read in different ticks. */
   async readAll<Result>(select: (state: GroupState) => Result): Promise<Result[]> {
     this.checkReady();
     const results = await runSliced(this.#options.clock, selectGroups(this.state, select));

@@ -1,63 +1,63 @@
 import { describe, expect, it } from 'vitest';
 import type { PartitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { liveHeapBytes } from '../../../support/live-heap.ts';
+import { commitRequest, FakeConnection, loadCoordinator } from './coordinator-fixture.ts';
 import { imageWithTopics, joinRequest } from './group-builders.ts';
-import { commitRequest, FakeConnection, loadShard } from './shard-fixture.ts';
 
 describe('group coordinator with its __groups partition below min ISR', () => {
   it('rejects group changes without evicting members until the ISR recovers', async () => {
-    const { time, log, shard } = await loadShard();
+    const { time, log, coordinator } = await loadCoordinator();
     const connection = new FakeConnection();
-    shard.join('g', joinRequest('m1', ['a'], { sessionTimeoutMs: 2_000 }), connection);
+    coordinator.join('g', joinRequest('m1', ['a'], { sessionTimeoutMs: 2_000 }), connection);
     await time.advance(1);
     log.acknowledge();
     log.isWritable = false;
-    await expect(shard.commit('g', commitRequest('m1', 1, 7))).rejects.toMatchObject({
+    await expect(coordinator.commit('g', commitRequest('m1', 1, 7))).rejects.toMatchObject({
       code: 'NOT_ENOUGH_REPLICAS',
       outcome: 'not-written',
     });
-    expect(() => shard.join('g', joinRequest('m2', ['a']), new FakeConnection())).toThrow(
+    expect(() => coordinator.join('g', joinRequest('m2', ['a']), new FakeConnection())).toThrow(
       'too few in-sync replicas',
     );
-    shard.topicsChanged();
+    coordinator.topicsChanged();
     for (let ms = 0; ms < 3_000; ms += 200) {
-      shard.heartbeat('g', 'm1');
+      coordinator.heartbeat('g', 'm1');
       await time.advance(200);
-      shard.tick();
+      coordinator.tick();
     }
     expect(log.batches.length).toBe(1);
     expect(connection.ended).toBeUndefined();
     log.isWritable = true;
-    shard.tick();
-    const committing = shard.commit('g', commitRequest('m1', 1, 7));
+    coordinator.tick();
+    const committing = coordinator.commit('g', commitRequest('m1', 1, 7));
     await time.advance(1);
     log.acknowledge();
     expect(await committing).toEqual([undefined]);
   });
 
   it('applies leaves and partition releases once the log is writable again', async () => {
-    const { time, log, shard, failures } = await loadShard();
+    const { time, log, coordinator, failures } = await loadCoordinator();
     const [leaving, staying] = [new FakeConnection(), new FakeConnection()];
     const settled = async (): Promise<void> => {
       await time.advance(1);
       log.acknowledge();
     };
-    shard.join('g', joinRequest('m1', ['a']), staying);
+    coordinator.join('g', joinRequest('m1', ['a']), staying);
     await settled();
-    shard.join('g', joinRequest('m2', ['a']), leaving);
+    coordinator.join('g', joinRequest('m2', ['a']), leaving);
     await settled();
     log.isWritable = false;
     const owned = { memberId: 'm1', generation: 2, partitions: new Set<PartitionKey>() };
-    expect(shard.reportOwned('g', owned)).toBe(false);
-    shard.leave('g', 'm2');
-    shard.tick();
+    expect(coordinator.reportOwned('g', owned)).toBe(false);
+    coordinator.leave('g', 'm2');
+    coordinator.tick();
     await time.advance(1);
     expect([log.batches.length, leaving.ended, staying.ended]).toEqual([2, undefined, undefined]);
     log.isWritable = true;
-    expect(shard.reportOwned('g', owned)).toBe(true);
+    expect(coordinator.reportOwned('g', owned)).toBe(true);
     await settled();
     expect(leaving.assignments.at(-1)?.[1]).toBe(2);
-    shard.tick();
+    coordinator.tick();
     await settled();
     expect(leaving.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
     expect(staying.assignments.at(-1)?.[1]).toBe(4);
@@ -65,44 +65,48 @@ describe('group coordinator with its __groups partition below min ISR', () => {
   });
 
   it('responds to no heartbeat or read once the broker lease has expired', async () => {
-    const { time, log, shard } = await loadShard();
+    const { time, log, coordinator } = await loadCoordinator();
     const connection = new FakeConnection();
-    shard.join('g', joinRequest('m1', ['a']), connection);
+    coordinator.join('g', joinRequest('m1', ['a']), connection);
     await time.advance(1);
     log.acknowledge();
     log.isWritable = false;
     log.isLeaseHeld = false;
     let isAnswered = false;
-    shard.heartbeat('g', 'm1', () => (isAnswered = true));
-    await expect(shard.read('g', () => 0)).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
+    coordinator.heartbeat('g', 'm1', () => (isAnswered = true));
+    await expect(coordinator.read('g', () => 0)).rejects.toMatchObject({
+      code: 'NOT_ENOUGH_REPLICAS',
+    });
     await time.advance(1);
     expect([log.batches.length, isAnswered, connection.ended]).toEqual([1, false, undefined]);
   });
 
   it('rejects a rejoin until it can send the assignment', async () => {
-    const { time, log, shard } = await loadShard();
-    shard.join('g', joinRequest('m1', ['a']), new FakeConnection());
+    const { time, log, coordinator } = await loadCoordinator();
+    coordinator.join('g', joinRequest('m1', ['a']), new FakeConnection());
     await time.advance(1);
     log.acknowledge();
     log.isWritable = false;
     log.isLeaseHeld = false;
     const connection = new FakeConnection();
-    expect(() => shard.join('g', joinRequest('m1', ['a']), connection)).toThrow(
+    expect(() => coordinator.join('g', joinRequest('m1', ['a']), connection)).toThrow(
       'too few in-sync replicas',
     );
     log.isLeaseHeld = true;
-    shard.join('g', joinRequest('m1', ['a']), connection);
+    coordinator.join('g', joinRequest('m1', ['a']), connection);
     expect(connection.assignments).toEqual([[1, 4]]);
   });
 
   it('does not let reads and rejoins pile up behind a stalled write', async () => {
-    const { time, log, shard } = await loadShard();
+    const { time, log, coordinator } = await loadCoordinator();
     const join = (connection = new FakeConnection()): void =>
-      shard.join('g', joinRequest('m1', ['a']), connection);
+      coordinator.join('g', joinRequest('m1', ['a']), connection);
     join();
     await time.advance(1);
     log.isWritable = false;
-    await expect(shard.read('g', () => 0)).rejects.toMatchObject({ code: 'NOT_ENOUGH_REPLICAS' });
+    await expect(coordinator.read('g', () => 0)).rejects.toMatchObject({
+      code: 'NOT_ENOUGH_REPLICAS',
+    });
     const connection = new FakeConnection();
     expect(() => {
       for (let count = 0; count < 20_000; count++) join(connection);
@@ -116,9 +120,9 @@ describe('group coordinator with its __groups partition below min ISR', () => {
     tags: 'slow',
   }, async () => {
     const image = imageWithTopics({ a: 2_000 });
-    const { time, log, shard } = await loadShard([], () => image);
+    const { time, log, coordinator } = await loadCoordinator([], () => image);
     const connection = new FakeConnection();
-    const join = (): void => shard.join('g', joinRequest('m1', ['a']), connection);
+    const join = (): void => coordinator.join('g', joinRequest('m1', ['a']), connection);
     join();
     await time.advance(1);
     log.isWritable = false;
@@ -130,17 +134,17 @@ describe('group coordinator with its __groups partition below min ISR', () => {
   });
 
   it('removes a leaving member once the log is writable, even if it kept heartbeating', async () => {
-    const { time, log, shard } = await loadShard();
+    const { time, log, coordinator } = await loadCoordinator();
     const [leaving, staying] = [new FakeConnection(), new FakeConnection()];
-    shard.join('g', joinRequest('m1', ['a']), leaving);
-    shard.join('g', joinRequest('m2', ['a']), staying);
+    coordinator.join('g', joinRequest('m1', ['a']), leaving);
+    coordinator.join('g', joinRequest('m2', ['a']), staying);
     await time.advance(1);
     log.acknowledge();
     log.isWritable = false;
-    shard.leave('g', 'm1');
-    shard.heartbeat('g', 'm1');
+    coordinator.leave('g', 'm1');
+    coordinator.heartbeat('g', 'm1');
     log.isWritable = true;
-    shard.tick();
+    coordinator.tick();
     await time.advance(1);
     log.acknowledge();
     expect(staying.assignments.at(-1)?.[1]).toBe(4);
