@@ -23,6 +23,28 @@ const brokerOrder = [
   ['storage', 'security'],
 ];
 
+/** The folders and top-level files of client/. Each may import only those in later rows. */
+const clientOrder = [
+  ['cli', 'console'],
+  ['kafka'],
+  ['index.ts'],
+  ['connect.ts'],
+  ['client.ts', 'copy-writer.ts'],
+  ['schedule'],
+  ['admin'],
+  ['consumer'],
+  ['producer'],
+  ['queue', 'lock'],
+  ['reader'],
+  ['context', 'connect-errors.ts'],
+  ['metadata'],
+  ['connection'],
+  ['typed', 'tracing.ts'],
+  ['records'],
+  ['client-log.ts', 'closing.ts', 'session.ts', 'stats.ts'],
+  ['errors.ts', 'json.ts', 'validation.ts', 'waiting.ts'],
+];
+
 /** @type {(name: string, comment: string, from: object, to: object) => object} */
 function forbid(name, comment, from, to) {
   return { name, comment, severity: 'error', from, to };
@@ -41,27 +63,30 @@ function restrict(name, modules, owners, alternative) {
   );
 }
 
-const brokerLayers = [
-  ...brokerOrder.flatMap((row, index) =>
-    row.map((folder) =>
-      forbid(
-        `broker-${folder}-imports-point-down`,
-        'Move what both folders need to the lower one, or pass it in. Type-only imports count.',
-        { path: `^broker/${folder}/` },
-        {
-          path: '^broker/',
-          pathNot: `^broker/(${[folder, ...brokerOrder.slice(index + 1).flat()].join('|')})/`,
-        },
+/**
+ * The rules that make imports within `root` point down its `order`, in which everything needs a place.
+ * @type {(root: string, order: string[][]) => object[]}
+ */
+function ordered(root, order) {
+  /** @type {(parts: string[]) => string} */
+  const anyOf = (parts) => `^${root}/(${parts.join('|').replaceAll('.', '\\.')})(/|$)`;
+  const unplaced = { path: `^${root}/`, pathNot: anyOf(order.flat()) };
+  const advice = `Add this folder or file to ${root}Order, and to the table in ${root}/README.md.`;
+  return [
+    ...order.flatMap((row, index) =>
+      row.map((part) =>
+        forbid(
+          `${root}-${part}-imports-point-down`,
+          'Move what both need to the lower one, or pass it in. Type-only imports count.',
+          { path: anyOf([part]) },
+          { path: `^${root}/`, pathNot: anyOf([part, ...order.slice(index + 1).flat()]) },
+        ),
       ),
     ),
-  ),
-  forbid(
-    'broker-folders-are-ordered',
-    'Add this folder to brokerOrder, and to the table in broker/README.md.',
-    { path: '^broker/', pathNot: `^broker/(${brokerOrder.flat().join('|')})/` },
-    {},
-  ),
-];
+    forbid(`${root}-importer-has-no-place-in-order`, advice, unplaced, {}),
+    forbid(`${root}-import-has-no-place-in-order`, advice, {}, unplaced),
+  ];
+}
 
 const layers = [
   forbid(
@@ -196,7 +221,8 @@ const libraries = [
 module.exports = {
   forbidden: [
     ...layers,
-    ...brokerLayers,
+    ...ordered('broker', brokerOrder),
+    ...ordered('client', clientOrder),
     ...purity,
     ...libraries,
     forbid(

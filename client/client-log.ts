@@ -1,8 +1,8 @@
 /** Sends the client's diagnostics to the user's logger or, without one, to process warnings. */
 
 import { HighwaterError } from '../proto/model/errors.ts';
+import type { Clock } from '../proto/runtime/clock.ts';
 import type { LogFields } from '../proto/runtime/logger.ts';
-import type { ClientRuntime } from './connection/connection-pool.ts';
 import { formatValue } from './validation.ts';
 
 /** The part of a pino logger that the client uses. `console` and Fastify's `app.log` also fit. */
@@ -15,6 +15,12 @@ export interface ClientLogger {
   warn(fields: object, message: string): void;
 }
 
+export interface LogRuntime {
+  readonly clock: Clock;
+  /** Reports problems that no request fails with. */
+  readonly warn?: (text: string, options: { code: string; detail?: string }) => void;
+}
+
 export type WarningCode = `HIGHWATER_${string}`;
 
 /** How long an operation may wait before a warning. A normal failover takes less. */
@@ -23,15 +29,12 @@ const repeatMs = 60_000;
 const levels = ['debug', 'info', 'warn'] as const;
 
 export class ClientLog {
-  readonly #runtime: Pick<ClientRuntime, 'clock' | 'warn'>;
+  readonly #runtime: LogRuntime;
   readonly #logger: ClientLogger | false | undefined;
   /** When each recent periodic warning was logged, oldest first. */
   readonly #warnedMs = new Map<string, number>();
 
-  constructor(
-    runtime: Pick<ClientRuntime, 'clock' | 'warn'>,
-    logger: ClientLogger | false | undefined,
-  ) {
+  constructor(runtime: LogRuntime, logger: ClientLogger | false | undefined) {
     if (logger !== undefined && logger !== false) validateLogger(logger);
     this.#runtime = runtime;
     this.#logger = logger;

@@ -5,9 +5,9 @@ import { HighwaterError } from '../proto/model/errors.ts';
 import type { TopicIdPartition } from '../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
 import { guardLockFor, type MirrorPhase } from '../proto/model/topic-state.ts';
-import type { ClientContext } from './client-context.ts';
-import { GroupCoordinatorClient } from './consumer/group-coordinator-client.ts';
 import { withoutEpochs } from './consumer/offset-committer.ts';
+import type { ClientContext } from './context/client-context.ts';
+import { GroupCoordinatorClient } from './context/group-coordinator-client.ts';
 import { addressOf, leaderOf } from './metadata/cluster-view.ts';
 
 export interface NamedPartition extends TopicIdPartition {

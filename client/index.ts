@@ -52,7 +52,6 @@ export type {
   UserAdmin,
 } from './admin/access-admin.ts';
 export type { Admin } from './admin/admin.ts';
-export type { RequestOptions } from './admin/admin-calls.ts';
 export type {
   BackupAdmin,
   CreateRecoveryPointOptions,
@@ -84,6 +83,19 @@ export type {
 } from './admin/group-admin.ts';
 export type { ClusterHealth, VoterHealth } from './admin/health.ts';
 export type { LogLevelOptions, NodeLogLevel } from './admin/node-admin.ts';
+export type { JobRef } from './admin/queues/job-id.ts';
+export type { JobInfo, JobPage, JobQuery, JobState } from './admin/queues/job-list.ts';
+export type {
+  JobCounts,
+  QueueAdmin,
+  QueueInfo,
+  QueuePartitionInfo,
+  QueueSpec,
+  QueueSummary,
+  QueueWorkerInfo,
+} from './admin/queues/queue-admin.ts';
+export type { QueueConfig, StoredQueueConfig } from './admin/queues/queue-config.ts';
+export type { RedriveOptions, RedriveResult } from './admin/queues/redrive.ts';
 export type {
   DecommissionProgress,
   DrainProgress,
@@ -129,6 +141,7 @@ export type {
   RunOptions,
 } from './consumer/run-options.ts';
 export type { TransformHandler, TransformOptions } from './consumer/transform.ts';
+export type { RequestOptions } from './context/admin-calls.ts';
 export { NonRetriableError } from './errors.ts';
 export type { FencedPartition, Lock } from './lock/lock.ts';
 export type {
@@ -148,33 +161,26 @@ export type {
   DurabilityTarget,
 } from './producer/durability.ts';
 export type { Producer } from './producer/producer.ts';
-export type { Partitioner, ProducerOptions, ProducerRetry } from './producer/producer-options.ts';
-export type { ProducerRecord, SendBatchOptions, SendOptions } from './producer/producer-record.ts';
+export type {
+  Partitioner,
+  ProducerOptions,
+  ProducerRetry,
+  SendBatchOptions,
+  SendOptions,
+} from './producer/producer-options.ts';
 export type { Receipt } from './producer/receipt.ts';
 export type { Transaction, TransactionalConsumer } from './producer/transaction.ts';
 export type { Job, JobControls, JobRetryOptions } from './queue/job.ts';
-export type { JobRef } from './queue/job-id.ts';
-export type { JobInfo, JobPage, JobQuery, JobState } from './queue/job-list.ts';
-export type {
-  JobCounts,
-  QueueAdmin,
-  QueueInfo,
-  QueuePartitionInfo,
-  QueueSpec,
-  QueueSummary,
-  QueueWorkerInfo,
-} from './queue/queue-admin.ts';
-export type { QueueConfig, StoredQueueConfig } from './queue/queue-config.ts';
 export type {
   JobHandler,
   QueueRunOptions,
   QueueWorker,
   QueueWorkerOptions,
 } from './queue/queue-worker.ts';
-export type { RedriveOptions, RedriveResult } from './queue/redrive.ts';
-export type { ReadBatch, ReadRecord } from './reader/read-record.ts';
 export type { Reader } from './reader/reader.ts';
 export type { Isolation, ReadEnd, ReaderOptions, ReadStart } from './reader/reader-options.ts';
+export type { ProducerRecord } from './records/producer-record.ts';
+export type { ReadBatch, ReadRecord } from './records/read-record.ts';
 export type { Schedule } from './schedule/schedule.ts';
 export type { ScheduleOptions } from './schedule/schedule-options.ts';
 export { Session } from './session.ts';

@@ -5,9 +5,9 @@
 import { isNativeError } from 'node:util/types';
 import type * as Otel from '@opentelemetry/api';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { findRecordError, headerPairs, type ProducerRecord } from './producer/producer-record.ts';
-import type { ReadRecord } from './reader/read-record.ts';
-import { preview } from './typed/value-errors.ts';
+import { findRecordError, headerPairs, type ProducerRecord } from './records/producer-record.ts';
+import type { ReadRecord } from './records/read-record.ts';
+import { preview } from './validation.ts';
 
 interface Position {
   readonly partition: number;

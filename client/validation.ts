@@ -3,6 +3,7 @@
  * are INVALID_REQUEST errors.
  */
 
+import { inspect } from 'node:util';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { parseHostPort } from '../proto/model/host-port.ts';
 import { type NodeId, nodeId, type PartitionNumber, partitionNumber } from '../proto/model/ids.ts';
@@ -10,6 +11,8 @@ import { limits } from '../proto/model/limits.ts';
 import { nearestWord } from '../proto/model/nearest-word.ts';
 import { type Offset, offset } from '../proto/model/offset.ts';
 import { type Duration, parseQuantity, units } from '../proto/model/units.ts';
+
+const maxPreviewLength = 100;
 
 export function invalidRequest(message: string): HighwaterError {
   return new HighwaterError('INVALID_REQUEST', message);
@@ -96,6 +99,15 @@ export function validateList(value: readonly unknown[], label: string): void {
 /** Formats a value for an error message, quoting strings. */
 export function formatValue(value: unknown): string {
   return typeof value === 'string' ? JSON.stringify(value) : String(value);
+}
+
+/** Formats the start of any value for an error message. */
+export function preview(value: unknown): string {
+  return truncate(inspect(value, { depth: 1, breakLength: Infinity }), maxPreviewLength);
+}
+
+export function truncate(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
 }
 
 /** Accepts an integer of at least `min` that fits an unsigned 32-bit field. */

@@ -22,6 +22,7 @@ import {
 } from '../../proto/model/quotas.ts';
 import { scramMechanisms, type UserInfo } from '../../proto/model/users.ts';
 import { credentialsForPassword } from '../../proto/security/scram-credentials.ts';
+import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,
@@ -29,7 +30,6 @@ import {
   validateList,
   validateOptions,
 } from '../validation.ts';
-import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 
 /**
  * Describes ACLs for one principal: either `operations` on exactly one resource, or a `role`. A name

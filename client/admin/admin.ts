@@ -1,8 +1,8 @@
 import { type TopicPartition } from '../../proto/model/ids.ts';
 import type { TopicConfig, TopicDefaults } from '../../proto/model/topic-config.ts';
 import type { LogLevel } from '../../proto/runtime/logger.ts';
-import type { ClientContext } from '../client-context.ts';
-import { createQueueAdmin, type QueueAdmin } from '../queue/queue-admin.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import {
   type AclAdmin,
   createAclAdmin,
@@ -11,7 +11,6 @@ import {
   type QuotaAdmin,
   type UserAdmin,
 } from './access-admin.ts';
-import type { RequestOptions } from './admin-calls.ts';
 import { type BackupAdmin, createBackupAdmin } from './backup-admin.ts';
 import {
   type AddVoterOptions,
@@ -35,6 +34,7 @@ import {
   readLogLevels,
   setLogLevel,
 } from './node-admin.ts';
+import { createQueueAdmin, type QueueAdmin } from './queues/queue-admin.ts';
 import {
   type DecommissionProgress,
   type DrainProgress,

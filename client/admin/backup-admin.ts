@@ -3,9 +3,9 @@
 import { adminService, type BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { describeBlocker } from '../../proto/model/backup-status.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { validateCount, validateOptions, withDurations } from '../validation.ts';
-import type { RequestOptions } from './admin-calls.ts';
 
 /** A state of the cluster that can be restored from its bucket. */
 export interface RecoveryPointInfo {

@@ -5,6 +5,7 @@ import {
   type DescribeClusterResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
+import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
 import { withJson } from '../json.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
 import {
@@ -13,7 +14,6 @@ import {
   validateNodeId,
   validatePartition,
 } from '../validation.ts';
-import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 import { findBlockedLeaderships, findBlockedReplicas } from './blockers.ts';
 import {
   type DrainProgress,

@@ -15,7 +15,7 @@ import {
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcStream } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { rejectUnknownOptions, validateOptions } from '../validation.ts';
 import { interruptible } from '../waiting.ts';
 

@@ -1,10 +1,10 @@
 /** Repairs a partition of an internal topic that its coordinator cannot load. */
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { type TopicPartition } from '../../proto/model/ids.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { rejectUnknownOptions, validateOptions, validatePartition } from '../validation.ts';
-import type { RequestOptions } from './admin-calls.ts';
 
 /** Options for {@link Admin.repairCoordinator}. */
 export interface RepairCoordinatorOptions extends RequestOptions {

@@ -7,7 +7,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { isDenial } from '../errors.ts';
 import { toClusterEvent } from './cluster-events.ts';
 import { checkHealth } from './health.ts';

@@ -19,12 +19,13 @@ import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { encodeSetting } from '../../proto/model/units.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
-import { GroupCoordinatorClient } from '../consumer/group-coordinator-client.ts';
 import { formatCommitMetadata, parseInitialPartitionCounts } from '../consumer/offset-committer.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { GroupCoordinatorClient } from '../context/group-coordinator-client.ts';
+import { awaitTopic } from '../context/topic-lookup.ts';
 import { withJson } from '../json.ts';
 import { addressOf, type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
-import { awaitTopic } from '../metadata/topic-lookup.ts';
 import { resolveStartInRange, selectPartitions } from '../reader/offset-resolver.ts';
 import type { ReadStart } from '../reader/reader-options.ts';
 import {
@@ -34,7 +35,6 @@ import {
   withDurations,
 } from '../validation.ts';
 import { type WaitOptions, waitForCallback } from '../waiting.ts';
-import type { RequestOptions } from './admin-calls.ts';
 
 /** An entry returned by {@link GroupAdmin.list}. */
 export interface GroupSummaryInfo {

@@ -9,9 +9,9 @@ import {
 import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import { topicState } from '../../proto/model/topic-state.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { validateNodeId, validateOptions, withDurations } from '../validation.ts';
-import type { RequestOptions } from './admin-calls.ts';
 import { judgeBackup } from './backup-admin.ts';
 import {
   type BrokerInfo,

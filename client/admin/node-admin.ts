@@ -10,7 +10,8 @@ import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type LogLevel, logLevels } from '../../proto/runtime/logger.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import {
   rejectUnknownOptions,
   validateChoice,
@@ -19,7 +20,6 @@ import {
   validateOptions,
   withDurations,
 } from '../validation.ts';
-import type { RequestOptions } from './admin-calls.ts';
 import { ignoreUnavailable } from './statistics.ts';
 
 /** Options for {@link Admin.setLogLevel} and {@link Admin.logLevels}. `timeoutMs` defaults to 5000. */

@@ -7,10 +7,10 @@
 import { adminService, type TopicLogs } from '../../proto/generated/highwater/v1/admin.ts';
 import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
 import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { addressOf, type ClusterView, type TopicView } from '../metadata/cluster-view.ts';
 import { validateNodeId, withDurations } from '../validation.ts';
-import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 import {
   awaitedReplicas,
   type BlockedLeadership,

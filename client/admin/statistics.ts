@@ -3,18 +3,18 @@
 import { adminService, type TopicLogs } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { awaitTopic } from '../context/topic-lookup.ts';
 import { isDenial } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { addressOf, type TopicView } from '../metadata/cluster-view.ts';
-import { awaitTopic } from '../metadata/topic-lookup.ts';
 import {
   rejectUnknownOptions,
   validateNodeId,
   validateOptions,
   withDurations,
 } from '../validation.ts';
-import type { RequestOptions } from './admin-calls.ts';
 import type { SettingInfo } from './topic-admin.ts';
 
 /** Options for {@link Admin.topicStats}. */

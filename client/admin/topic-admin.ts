@@ -14,6 +14,7 @@ import {
 } from '../../proto/model/topic-config.ts';
 import { brokerSettingName } from '../../proto/model/topic-defaults.ts';
 import type { TopicSettingName } from '../../proto/model/topic-settings.ts';
+import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -28,7 +29,6 @@ import {
   validateOptions,
   validatePartition,
 } from '../validation.ts';
-import type { AdminCalls, RequestOptions } from './admin-calls.ts';
 
 /** A topic to create. */
 export interface TopicSpec {

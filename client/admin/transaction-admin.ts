@@ -3,11 +3,11 @@ import {
   transactionService,
 } from '../../proto/generated/highwater/v1/transaction.ts';
 import { partitionNumber, type TopicPartition } from '../../proto/model/ids.ts';
-import type { ClientContext } from '../client-context.ts';
-import type { CoordinatorClient } from '../connection/coordinator-client.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import type { CoordinatorClient } from '../context/coordinator-client.ts';
 import { transactionCoordinatorClient } from '../producer/transaction-manager.ts';
 import { invalidRequest, validateOptions, withDurations } from '../validation.ts';
-import type { RequestOptions } from './admin-calls.ts';
 
 /** A transactional ID and its current or last transaction. */
 export interface TransactionSummary {

@@ -8,8 +8,8 @@
  */
 import { isUtf8 } from 'node:buffer';
 import type { RecordHeaders } from '../../proto/records/record-writer.ts';
-import type { ProducerRecord } from '../producer/producer-record.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import { UsageError } from './command.ts';
 
 /**

@@ -23,12 +23,12 @@ import type {
   StreamMethod,
   UnaryMethod,
 } from '../../proto/runtime/rpc.ts';
+import type { LogRuntime } from '../client-log.ts';
 import type { Tracing } from '../tracing.ts';
 import { defaultProbeTimeoutMs, probeBroker } from './liveness.ts';
 
 /** The client's access to the outside world. The simulator supplies its own. */
-export interface ClientRuntime {
-  readonly clock: Clock;
+export interface ClientRuntime extends LogRuntime {
   readonly random: Random;
   readonly connector: RpcConnector;
   /** Set if the application uses OpenTelemetry. */
@@ -39,8 +39,6 @@ export interface ClientRuntime {
   readonly hasCertificate?: boolean;
   /** Throws if a test framework has stopped the timers on which the connector depends. */
   readonly checkTimers?: () => void;
-  /** Reports problems that no request fails with. */
-  readonly warn?: (text: string, options: { code: string; detail?: string }) => void;
 }
 
 /** `produce` and `fetch` carry records; `control` carries everything else. */

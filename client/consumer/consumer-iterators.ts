@@ -3,7 +3,7 @@
  * the previous one as handled, so a second loop would commit what the first is still handling.
  */
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import type { ReadBatch, ReadRecord } from '../records/read-record.ts';
 import { invalidRequest } from '../validation.ts';
 import type { Delivery, RecordSource } from './record-source.ts';
 

@@ -2,8 +2,8 @@
 
 import { nearestWord } from '../../proto/model/nearest-word.ts';
 import type { LogFields } from '../../proto/runtime/logger.ts';
-import type { ClientContext } from '../client-context.ts';
 import { describeCause, stallMs, type WarningCode } from '../client-log.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import type { ConsumerEvent, ConsumerSettings } from './consumer-options.ts';
 import type { GroupMembership } from './group-membership.ts';
 

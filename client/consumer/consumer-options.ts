@@ -7,11 +7,11 @@ import type { Duration } from '../../proto/model/units.ts';
 import { type Isolation, isolations } from '../reader/reader-options.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
-import { preview } from '../typed/value-errors.ts';
 import {
   formatValue,
   type InMs,
   invalidRequest,
+  preview,
   rejectUnknownOptions,
   validateChoice,
   validateOptions,

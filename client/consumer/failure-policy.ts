@@ -6,12 +6,12 @@ import {
 } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
-import type { ClientContext } from '../client-context.ts';
 import { stallMs } from '../client-log.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { awaitTopic } from '../context/topic-lookup.ts';
 import { describeError, describeStack, isRetriable } from '../errors.ts';
-import { awaitTopic } from '../metadata/topic-lookup.ts';
-import type { ProducerRecord } from '../producer/producer-record.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import type { ConsumerPipeline } from './consumer-pipeline.ts';
 import { deadLetterTopicOf, type RunOptions, retrySettings } from './run-options.ts';
 

@@ -25,10 +25,10 @@ import { type FailedAttempts, retry } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import type { GroupCoordinatorClient } from '../context/group-coordinator-client.ts';
 import { isTransient } from '../errors.ts';
 import type { ConsumerSettings } from './consumer-options.ts';
-import type { GroupCoordinatorClient } from './group-coordinator-client.ts';
 
 interface MembershipListener {
   onAssignment(assignment: Assignment): void;

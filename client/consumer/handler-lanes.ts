@@ -9,7 +9,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { copyTogether, RetentionMonitor } from '../../proto/model/buffer-retention.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import type { EventLoopGuard } from '../reader/event-loop-guard.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import { maxLookAhead } from './core/finished-records.ts';
 import type { Delivery } from './record-source.ts';
 

@@ -5,10 +5,10 @@
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { Producer } from '../producer/producer.ts';
-import type { ProducerRecord } from '../producer/producer-record.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import {
   formatValue,
   invalidRequest,

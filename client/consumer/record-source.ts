@@ -14,7 +14,7 @@ import { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { FetchedChunk } from '../reader/fetch-buffer.ts';
 import type { Fetcher } from '../reader/fetcher.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
-import { nextRecord, ReadBatch, type ReadRecord } from '../reader/read-record.ts';
+import { nextRecord, ReadBatch, type ReadRecord } from '../records/read-record.ts';
 import type { AssignmentManager } from './assignment-manager.ts';
 import type { OffsetTracker } from './core/offset-tracker.ts';
 import type { OwnedPartition } from './owned-partition.ts';

@@ -5,10 +5,10 @@
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { leaderEpoch, offsetAfter } from '../../proto/model/offset.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
-import type { ProducerRecord } from '../producer/producer-record.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import type { Transaction } from '../producer/transaction.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import type { ConsumerPipeline } from './consumer-pipeline.ts';
 import { canContinue, type RecordProgress } from './core/transform-progress.ts';
 import type { FailurePolicy, HandlerFailure } from './failure-policy.ts';

@@ -11,10 +11,10 @@ import type { Duration } from '../../proto/model/units.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { Producer } from '../producer/producer.ts';
 import type { Transaction } from '../producer/transaction.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,

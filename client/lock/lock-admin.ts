@@ -6,8 +6,8 @@ import {
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
-import type { RequestOptions } from '../admin/admin-calls.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { withJson } from '../json.ts';
 import { invalidRequest, validateOptions, withDurations } from '../validation.ts';
 import { resolveGuard } from './lock.ts';

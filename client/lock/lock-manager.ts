@@ -12,7 +12,7 @@ import type { Duration } from '../../proto/model/units.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,

@@ -3,8 +3,8 @@ import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts'
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { RequestOptions } from '../admin/admin-calls.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { RequestOptions } from '../context/admin-calls.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import type { Topic } from '../typed/topic.ts';

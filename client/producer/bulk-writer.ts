@@ -2,9 +2,9 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { TimeSlice, yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { estimateRecordBytes, type ProducerRecord } from '../records/producer-record.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import type { GroupWaiter } from './batch-waiters.ts';
-import { estimateRecordBytes, type ProducerRecord } from './producer-record.ts';
 import type { BatchReceipt } from './receipt.ts';
 
 /** Totals for a {@link BulkWriter} since it was created. */

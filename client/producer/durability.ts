@@ -15,7 +15,7 @@ import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { isDenial } from '../errors.ts';
 import { withJson } from '../json.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';

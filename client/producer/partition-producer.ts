@@ -17,12 +17,12 @@ import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
 import type { Session, SessionPosition } from '../session.ts';
 import type { ClientCounters } from '../stats.ts';
 import type { BatchWaiters, GroupWaiter, RecordWaiter } from './batch-waiters.ts';
 import { type BatchFailure, PartitionQueue } from './core/partition-queue.ts';
 import type { ProducerBatch } from './core/producer-batch.ts';
-import type { ProducerRecord } from './producer-record.ts';
 import { type BatchReceipt, positionAfter } from './receipt.ts';
 
 /** The rest of the producer, as seen by a partition. */

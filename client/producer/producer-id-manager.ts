@@ -1,7 +1,7 @@
 /** Obtains the producer ID for idempotent writes, when the first batch needs it. */
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import type { ProducerIdentity } from './core/producer-sequence.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 

@@ -1,9 +1,11 @@
-/** Producer options, with their defaults and validation. */
+/** The options of a producer and of its sends, with their defaults and validation. */
 
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { LockGuard } from '../../proto/model/locks.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
 import { type Session, validateSession } from '../session.ts';
 import {
   formatValue,
@@ -13,7 +15,6 @@ import {
   validateOptions,
   withDurations,
 } from '../validation.ts';
-import type { ProducerRecord } from './producer-record.ts';
 
 /** Returns the partition for a record, from 0 to `count - 1`. Called once per record. */
 export type Partitioner = (record: ProducerRecord, count: number) => number;
@@ -182,4 +183,62 @@ export function producerIdDelayThresholdMs({
   probeAfterMs,
 }: ProducerSettings): number {
   return Math.min(probeAfterMs, deliveryTimeoutMs / 2);
+}
+
+/** Options for {@link Producer.send}. */
+export interface SendOptions {
+  /**
+   * Acknowledgement level for this call.
+   * @defaultValue the producer's `acks`
+   */
+  readonly acks?: Acks;
+  /**
+   * A {@link Lock}, or its name and token. The write fails with `LOCK_LOST` once a later holder has
+   * fenced the topic or written to the partition. Implies `acks: 'all'`.
+   * @defaultValue no guard
+   */
+  readonly guard?: LockGuard;
+  /**
+   * Rejects the call with `CANCELLED`. Records that are already in a batch may still be written.
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** Options for {@link Producer.sendBatch}. */
+export interface SendBatchOptions extends SendOptions {
+  /**
+   * Writes all records or none. Records of one topic with the same key, the same explicit partition,
+   * or neither, form one batch. Any others are written in a short transaction under a generated
+   * transactional ID, which needs `acks: 'all'` and is not ordered with other sends in flight.
+   * @defaultValue false
+   */
+  readonly atomic?: boolean;
+  /**
+   * Writes only if this is the partition's log end offset, and fails with `OFFSET_MISMATCH`
+   * otherwise. All records form one batch in the first record's partition.
+   * Use it for optimistic concurrency or to enforce a single writer.
+   * @defaultValue no condition
+   */
+  readonly expectedOffset?: bigint;
+}
+
+/** Checked strictly: ignoring a misplaced `expectedOffset` would make the write unconditional. */
+const optionNames = {
+  send: { acks: true, guard: true, signal: true },
+  sendBatch: { acks: true, guard: true, signal: true, atomic: true, expectedOffset: true },
+  writer: { acks: true, guard: true },
+} as const;
+
+/** Validates the options of a call and returns its acknowledgement level. */
+export function resolveAcks(
+  options: SendOptions | undefined,
+  defaultAcks: Acks,
+  call: keyof typeof optionNames,
+): Acks {
+  if (options === undefined) return defaultAcks;
+  rejectUnknownOptions<object>(validateOptions(options, call), optionNames[call], call);
+  const { acks, guard } = options;
+  if (guard !== undefined)
+    return validateChoice<Acks>(acks ?? 'all', ['all'], 'with a guard, acks');
+  return acks === undefined ? defaultAcks : validateChoice(acks, acksLevels, 'acks');
 }

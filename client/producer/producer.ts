@@ -8,10 +8,15 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { abortError, throwIfAborted } from '../../proto/runtime/abort.ts';
 import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
-import type { ClientContext } from '../client-context.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { rethrowAtCaller } from '../errors.ts';
 import { resolveGuard } from '../lock/lock.ts';
+import {
+  findRecordError,
+  maySpanPartitions,
+  type ProducerRecord,
+} from '../records/producer-record.ts';
 import { Session } from '../session.ts';
 import type { Tracing } from '../tracing.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
@@ -40,16 +45,11 @@ import {
   type ProducerSettings,
   producerIdDelayThresholdMs,
   producerSettings,
-  sweepIntervalMs,
-} from './producer-options.ts';
-import {
-  findRecordError,
-  maySpanPartitions,
-  type ProducerRecord,
   resolveAcks,
   type SendBatchOptions,
   type SendOptions,
-} from './producer-record.ts';
+  sweepIntervalMs,
+} from './producer-options.ts';
 import type { Receipt } from './receipt.ts';
 import { RecordAccumulator } from './record-accumulator.ts';
 import { Sender } from './sender.ts';

@@ -20,12 +20,7 @@ import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { missingKeyError } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
-import type { ClientContext } from '../client-context.ts';
-import { invalidRequest } from '../validation.ts';
-import { BatchWaiters } from './batch-waiters.ts';
-import { BufferPool } from './buffer-pool.ts';
-import type { OpenBatch, PartitionProducer, PendingBatch } from './partition-producer.ts';
-import type { ProducerSettings } from './producer-options.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import {
   copyRecord,
   dueMsOf,
@@ -33,7 +28,12 @@ import {
   findRecordError,
   type ProducerRecord,
   tooLargeError,
-} from './producer-record.ts';
+} from '../records/producer-record.ts';
+import { invalidRequest } from '../validation.ts';
+import { BatchWaiters } from './batch-waiters.ts';
+import { BufferPool } from './buffer-pool.ts';
+import type { OpenBatch, PartitionProducer, PendingBatch } from './partition-producer.ts';
+import type { ProducerSettings } from './producer-options.ts';
 import {
   type AppendResult,
   type BacklogEntry,

@@ -11,10 +11,10 @@ import type { LockGuard } from '../../proto/model/locks.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
-import type { ClientContext } from '../client-context.ts';
-import { awaitTopic } from '../metadata/topic-lookup.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { awaitTopic } from '../context/topic-lookup.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
 import type { OpenBatch } from './partition-producer.ts';
-import type { ProducerRecord } from './producer-record.ts';
 
 /** The batch that records were appended to, and the index of the first. */
 export interface AppendResult {

@@ -9,8 +9,8 @@ import type { NodeId, TopicId } from '../../proto/model/ids.ts';
 import { findCodec, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionId } from '../../proto/records/compression-id.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
-import type { ClientContext } from '../client-context.ts';
 import { describeCause, stallMs } from '../client-log.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { BrokerSender } from './broker-sender.ts';
 import {

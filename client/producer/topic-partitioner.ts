@@ -10,10 +10,10 @@ import {
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
+import type { ProducerRecord } from '../records/producer-record.ts';
 import { partitionForKey, StickyPartition } from './core/partitioner.ts';
 import { type OpenBatch, type PartitionHost, PartitionProducer } from './partition-producer.ts';
 import type { Partitioner } from './producer-options.ts';
-import type { ProducerRecord } from './producer-record.ts';
 import type { LookupTarget } from './record-backlog.ts';
 
 interface TopicPartitionerOptions {

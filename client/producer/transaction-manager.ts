@@ -13,8 +13,8 @@ import { transactionService } from '../../proto/generated/highwater/v1/transacti
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { anonymousTransactionPrefix } from '../../proto/model/transactional-id.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
-import type { ClientContext } from '../client-context.ts';
-import { CoordinatorClient } from '../connection/coordinator-client.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { CoordinatorClient } from '../context/coordinator-client.ts';
 import type { Session } from '../session.ts';
 import type { PartitionProducer } from './partition-producer.ts';
 import type { ProducerIdSource } from './producer-id-manager.ts';

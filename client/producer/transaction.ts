@@ -1,11 +1,11 @@
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type JobControls, stageAck } from '../queue/job.ts';
-import type { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import type { ReadBatch, ReadRecord } from '../records/read-record.ts';
 import type { RecordFor, Topic, TypedRecord } from '../typed/topic.ts';
 import { findUnknownOption, invalidRequest } from '../validation.ts';
 import type { SentBatch } from './batch-waiters.ts';
-import type { SendOptions } from './producer-record.ts';
+import type { SendOptions } from './producer-options.ts';
 import type { Receipt } from './receipt.ts';
 
 /** The producer pipeline that writes transactional batches. */

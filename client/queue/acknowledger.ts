@@ -16,7 +16,7 @@ import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { FailedAttempts } from '../../proto/runtime/retry.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
-import { ReadRecord } from '../reader/read-record.ts';
+import { ReadRecord } from '../records/read-record.ts';
 import type { ReceivedRecord } from './receiver.ts';
 import type { WorkerContext } from './worker-context.ts';
 

@@ -6,7 +6,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { describeError, describeStack } from '../errors.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import {
   formatValue,
   invalidRequest,

@@ -2,7 +2,7 @@ import type { TopicPartitions } from '../../proto/generated/highwater/v1/group.t
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { GroupCoordinatorClient } from '../consumer/group-coordinator-client.ts';
+import { GroupCoordinatorClient } from '../context/group-coordinator-client.ts';
 import { isTransient } from '../errors.ts';
 import { type WorkerContext, warnStalled } from './worker-context.ts';
 

@@ -4,11 +4,11 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { isRetriable, rethrowAtCaller } from '../errors.ts';
 import { EventLoopGuard } from '../reader/event-loop-guard.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 import { decodeRecord, Topic, topicNameOf } from '../typed/topic.ts';
 import {
   formatValue,

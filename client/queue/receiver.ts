@@ -26,7 +26,7 @@ import { stallMs } from '../client-log.ts';
 import { isDenial, isTransient } from '../errors.ts';
 import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
 import { scanBatches } from '../reader/fetch-buffer.ts';
-import { ReadBatch, ReadRecord } from '../reader/read-record.ts';
+import { ReadBatch, ReadRecord } from '../records/read-record.ts';
 import { planReceives } from './core/receive-plan.ts';
 import { type WorkerContext, warnStalled } from './worker-context.ts';
 

@@ -1,7 +1,7 @@
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientContext } from '../client-context.ts';
 import { describeCause } from '../client-log.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import type { ReadRecord } from '../records/read-record.ts';
 
 /** Dependencies shared by the components of one queue worker. */
 export interface WorkerContext extends ClientContext {

@@ -2,8 +2,8 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { Queue } from '../../proto/model/queue.ts';
 import { type BatchHeader, nextBatch } from '../../proto/records/batch-header.ts';
+import type { PartitionRange } from '../records/read-record.ts';
 import type { PartitionCursor } from './partition-cursor.ts';
-import type { PartitionRange } from './read-record.ts';
 
 /** The batches of one partition from one fetch response, with verified checksums. */
 export interface FetchedChunk {

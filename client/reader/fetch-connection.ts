@@ -16,9 +16,9 @@ import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { ClientContext } from '../client-context.ts';
 import type { ConnectionPool } from '../connection/connection-pool.ts';
 import { LivenessMonitor } from '../connection/liveness.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import { partitionKey } from '../metadata/cluster-view.ts';
 import { type CreditHolder, decideGrants } from './core/credit.ts';
 

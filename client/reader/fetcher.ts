@@ -15,8 +15,9 @@ import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/err
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import type { ClientContext } from '../client-context.ts';
 import { describeCause, stallMs } from '../client-log.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { SharedBackoff } from '../context/shared-backoff.ts';
 import { type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
 import type { Session } from '../session.ts';
 import { chooseReplica, type ReadFrom } from './core/replica-choice.ts';
@@ -38,7 +39,6 @@ import {
   listCandidates,
   routingFingerprint,
 } from './replica-candidates.ts';
-import { SharedBackoff } from './shared-backoff.ts';
 
 const backoff = { minMs: 20, maxMs: 1_000 };
 const sweepMs = 500;

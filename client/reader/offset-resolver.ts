@@ -8,11 +8,11 @@ import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/err
 import { failureToError } from '../../proto/model/failure.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { listOffsetsTimeoutMs, type OffsetLevel } from '../context/list-offsets-batcher.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
 import type { Session } from '../session.ts';
 import { validateCount, validateOffset, validatePartition } from '../validation.ts';
-import { listOffsetsTimeoutMs, type OffsetLevel } from './list-offsets-batcher.ts';
 import type { ReadPosition, ReadRange } from './partition-cursor.ts';
 import { isRetriable, type ReadFailure, toError, withPartition } from './read-errors.ts';
 import type { Isolation, ReaderOptions, ReadStart } from './reader-options.ts';

@@ -9,9 +9,9 @@ import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/
 import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
+import type { PartitionRange } from '../records/read-record.ts';
 import type { Session, SessionPosition } from '../session.ts';
 import type { EpochStart } from './core/read-epochs.ts';
-import type { PartitionRange } from './read-record.ts';
 import type { Isolation } from './reader-options.ts';
 
 /** A position to start reading from. */

@@ -3,10 +3,10 @@
 import { type Session, validateSession } from '../session.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
-import { preview } from '../typed/value-errors.ts';
 import {
   formatValue,
   invalidRequest,
+  preview,
   rejectUnknownOptions,
   validateChoice,
   validateCount,

@@ -10,10 +10,12 @@ import { compressionNames } from '../../proto/records/compression-id.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import type { OffsetLevel } from '../context/list-offsets-batcher.ts';
+import { awaitTopic, topicLookupTimeoutMs } from '../context/topic-lookup.ts';
 import { rethrowAtCaller } from '../errors.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
-import { awaitTopic, topicLookupTimeoutMs } from '../metadata/topic-lookup.ts';
+import { nextRecord, ReadBatch, type ReadRecord } from '../records/read-record.ts';
 import type { Session } from '../session.ts';
 import { RecordDecoder } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';
@@ -23,7 +25,6 @@ import type { ReadFrom } from './core/replica-choice.ts';
 import { EventLoopGuard } from './event-loop-guard.ts';
 import type { FetchedChunk } from './fetch-buffer.ts';
 import { Fetcher } from './fetcher.ts';
-import type { OffsetLevel } from './list-offsets-batcher.ts';
 import {
   hasEnd,
   resolveRange,
@@ -33,7 +34,6 @@ import {
 } from './offset-resolver.ts';
 import { PartitionCursor, type ReadPosition } from './partition-cursor.ts';
 import { findMissingReplicaError } from './read-errors.ts';
-import { nextRecord, ReadBatch, type ReadRecord } from './read-record.ts';
 import { type ReaderOptions, type ReadStart, readerSettings } from './reader-options.ts';
 
 /**

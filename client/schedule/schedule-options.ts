@@ -1,6 +1,6 @@
 /** The options of a schedule, and their validation. */
 import type { Duration } from '../../proto/model/units.ts';
-import { copyRecord, findRecordError, type ProducerRecord } from '../producer/producer-record.ts';
+import { copyRecord, findRecordError, type ProducerRecord } from '../records/producer-record.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import {
   formatValue,

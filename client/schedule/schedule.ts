@@ -4,13 +4,13 @@ import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { Admin } from '../admin/admin.ts';
-import type { ClientContext } from '../client-context.ts';
 import { describeCause } from '../client-log.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
+import type { ClientContext } from '../context/client-context.ts';
+import { awaitTopic } from '../context/topic-lookup.ts';
 import { isDenial } from '../errors.ts';
 import type { Lock } from '../lock/lock.ts';
 import type { LockManager } from '../lock/lock-manager.ts';
-import { awaitTopic } from '../metadata/topic-lookup.ts';
 import type { ScheduleSettings } from './schedule-options.ts';
 import { TickWriter } from './tick-writer.ts';
 

@@ -4,11 +4,11 @@
  * position in memory is in doubt, and the writer must be closed.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from '../context/client-context.ts';
 import type { Lock } from '../lock/lock.ts';
 import { Producer } from '../producer/producer.ts';
-import { headerPairs, type ProducerRecord } from '../producer/producer-record.ts';
 import { Reader } from '../reader/reader.ts';
+import { headerPairs, type ProducerRecord } from '../records/producer-record.ts';
 import { planTicks, resume, type SchedulePosition } from './core/ticks.ts';
 import type { ScheduleSettings } from './schedule-options.ts';
 

@@ -2,8 +2,8 @@
 
 import { isUtf8 } from 'node:buffer';
 import { isPromise } from 'node:util/types';
-import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
-import { type Issue, preview, schemaError, unexpectedValue } from './value-errors.ts';
+import { invalidRequest, preview, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import { type Issue, schemaError, unexpectedValue } from './value-errors.ts';
 
 /** Converts keys or values to and from bytes. Both methods throw to reject their argument. */
 export interface Codec<Input = unknown, Output = Input> {

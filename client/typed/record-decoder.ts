@@ -4,11 +4,10 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
-import { invalidRequest } from '../validation.ts';
+import type { ReadRecord } from '../records/read-record.ts';
+import { invalidRequest, preview } from '../validation.ts';
 import { andThen, isPending } from './codecs.ts';
 import { decodeRecord, type Topic } from './topic.ts';
-import { preview } from './value-errors.ts';
 
 /** Receives a record that does not match its topic definition. A returned promise is awaited. */
 export type InvalidRecordListener = (error: HighwaterError, record: ReadRecord) => unknown;

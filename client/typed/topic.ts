@@ -5,9 +5,9 @@ import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { RecordBytes } from '../../proto/records/record-writer.ts';
-import { encodeDeliveryTime, type ProducerRecord } from '../producer/producer-record.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
-import { invalidRequest, rejectUnknownOptions, validateOptions } from '../validation.ts';
+import { encodeDeliveryTime, type ProducerRecord } from '../records/producer-record.ts';
+import type { ReadRecord } from '../records/read-record.ts';
+import { invalidRequest, preview, rejectUnknownOptions, validateOptions } from '../validation.ts';
 import {
   andThen,
   type Codec,
@@ -19,7 +19,7 @@ import {
   toCodec,
   toKeyCodec,
 } from './codecs.ts';
-import { preview, revealValues, unexpectedValue } from './value-errors.ts';
+import { revealValues, unexpectedValue } from './value-errors.ts';
 
 /** The argument of {@link defineTopic}. */
 export interface TopicDefinition<Name extends string, Key extends Format, Value extends Format> {

@@ -2,8 +2,8 @@
  * The errors of codecs and schemas. They reach logs, traces and dead letters, so they name the field
  * and the rule, but not the value, which may be personal data.
  */
-import { inspect } from 'node:util';
 import { isNativeError, isUint8Array } from 'node:util/types';
+import { preview, truncate } from '../validation.ts';
 
 export interface Issue {
   readonly message: string;
@@ -12,7 +12,6 @@ export interface Issue {
 
 const maxIssues = 5;
 const maxIssueLength = 300;
-const maxPreviewLength = 100;
 
 const hidden = '<hidden>';
 /** Shorter values reveal little, and would match the wording of the rule. */
@@ -46,15 +45,6 @@ export function schemaError(issues: readonly Issue[], input: unknown): Error {
 /** Returns the error with the offending values in it, if this module had left them out. */
 export function revealValues(error: unknown): unknown {
   return (isNativeError(error) ? revealing.get(error)?.() : undefined) ?? error;
-}
-
-/** Formats the start of any value for an error message. */
-export function preview(value: unknown): string {
-  return truncate(inspect(value, { depth: 1, breakLength: Infinity }), maxPreviewLength);
-}
-
-function truncate(text: string, maxLength: number): string {
-  return text.length > maxLength ? `${text.slice(0, maxLength)}…` : text;
 }
 
 function issuesError(

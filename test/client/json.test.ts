@@ -1,8 +1,8 @@
 import { inspect } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Client } from '../../client/client.ts';
-import type { ReadRecord } from '../../client/reader/read-record.ts';
 import type { Reader } from '../../client/reader/reader.ts';
+import type { ReadRecord } from '../../client/records/read-record.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import { readAll } from './support/records.ts';
 

@@ -1,10 +1,10 @@
 /** Connects a restore to the cluster that it rebuilds, through a client. */
 
-import type { RequestOptions } from '../../../client/admin/admin-calls.ts';
 import type { BrokerInfo, ClusterInfo } from '../../../client/admin/cluster-admin.ts';
 import { ignoreUnavailable } from '../../../client/admin/statistics.ts';
 import type { Client } from '../../../client/client.ts';
-import { GroupCoordinatorClient } from '../../../client/consumer/group-coordinator-client.ts';
+import type { RequestOptions } from '../../../client/context/admin-calls.ts';
+import { GroupCoordinatorClient } from '../../../client/context/group-coordinator-client.ts';
 import { CopyWriter, topicGone } from '../../../client/copy-writer.ts';
 import { resolveStartInRange } from '../../../client/reader/offset-resolver.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';

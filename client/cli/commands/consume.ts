@@ -1,8 +1,8 @@
 /** `highwater consume`: streams the records of a topic to standard output. */
 import type { Client } from '../../client.ts';
 import type { ConsumerEvent } from '../../consumer/consumer-options.ts';
-import type { ReadRecord } from '../../reader/read-record.ts';
 import { isolations, type ReaderOptions, type ReadStart } from '../../reader/reader-options.ts';
+import type { ReadRecord } from '../../records/read-record.ts';
 import { raceAbort } from '../../waiting.ts';
 import {
   choiceOption,

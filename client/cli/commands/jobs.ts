@@ -1,7 +1,7 @@
 /** `highwater queue jobs|cancel|retry`. */
 
-import { formatJobId } from '../../queue/job-id.ts';
-import { type JobInfo, jobStates } from '../../queue/job-list.ts';
+import { formatJobId } from '../../admin/queues/job-id.ts';
+import { type JobInfo, jobStates } from '../../admin/queues/job-list.ts';
 import { choiceOption, integerOption } from '../arguments.ts';
 import { type Command, exitCodes } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';

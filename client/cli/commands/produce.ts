@@ -7,7 +7,7 @@ import { compressionNames } from '../../../proto/records/compression-id.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { BulkWriter } from '../../producer/bulk-writer.ts';
 import type { Producer } from '../../producer/producer.ts';
-import type { ProducerRecord } from '../../producer/producer-record.ts';
+import type { ProducerRecord } from '../../records/producer-record.ts';
 import { raceAbort, untilAborted } from '../../waiting.ts';
 import { choiceOption, durationOption, integerOption, parsePairs } from '../arguments.ts';
 import {

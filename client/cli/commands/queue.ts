@@ -1,9 +1,9 @@
 /** `highwater queue create|alter|list|describe|pause|resume|reset|redrive|delete`. */
 import { queueSettings } from '../../../proto/model/queue-settings.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import type { QueueInfo } from '../../admin/queues/queue-admin.ts';
+import { type QueueConfig, toSettingChanges } from '../../admin/queues/queue-config.ts';
 import { ignoreUnavailable } from '../../admin/statistics.ts';
-import type { QueueInfo } from '../../queue/queue-admin.ts';
-import { type QueueConfig, toSettingChanges } from '../../queue/queue-config.ts';
 import { choiceOption, durationOption, integerOption, parseInteger } from '../arguments.ts';
 import {
   type Command,

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatRecordJson, parseRecordJson } from '../../../client/cli/record-json.ts';
-import { ReadBatch } from '../../../client/reader/read-record.ts';
+import { ReadBatch } from '../../../client/records/read-record.ts';
 import { topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { liveHeapBytes } from '../../support/live-heap.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord, withRecords } from '../support/records.ts';

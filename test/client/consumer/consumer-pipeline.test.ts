@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import type { Consumer } from '../../../client/consumer/consumer.ts';
 import type { Producer } from '../../../client/producer/producer.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';

@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { NonRetriableError } from '../../../client/errors.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { writeRecords } from '../support/records.ts';

@@ -9,7 +9,7 @@ import {
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { Delivery } from '../../../client/consumer/record-source.ts';
 import { EventLoopGuard } from '../../../client/reader/event-loop-guard.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Consumer } from '../../../client/consumer/consumer.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

@@ -1,8 +1,8 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import type { ConsumerOptions } from '../../../client/consumer/consumer-options.ts';
-import type { GroupCoordinatorClient } from '../../../client/consumer/group-coordinator-client.ts';
 import { OffsetCommitter } from '../../../client/consumer/offset-committer.ts';
 import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
+import type { GroupCoordinatorClient } from '../../../client/context/group-coordinator-client.ts';
 import type { CommitOffsetsRequest } from '../../../proto/generated/highwater/v1/group.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

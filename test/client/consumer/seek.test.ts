@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { ReadBatch, type ReadRecord } from '../../../client/reader/read-record.ts';
+import { ReadBatch, type ReadRecord } from '../../../client/records/read-record.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { nextRecord, withRecords } from '../support/records.ts';

@@ -1,6 +1,6 @@
 import type { Client } from '../../../client/client.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
 import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import type { FakeCluster } from './fake-cluster.ts';
 
 /** Reads a bounded reader to its end. */

@@ -109,7 +109,7 @@ export const queueMutants: readonly Mutant[] = [
     breaks: 'A redrive copies a dead job that was retried on its own.',
     patches: [
       {
-        file: 'client/queue/redrive.ts',
+        file: 'client/admin/queues/redrive.ts',
         find: 'metadata: settled.metadata',
         replace: "metadata: ''",
       },

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { ConsumerEvent } from '../../../client/consumer/consumer-options.ts';
-import type { ReadRecord } from '../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { nextRecord } from '../../client/support/records.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { Producer } from '../../../client/producer/producer.ts';
-import type { SendBatchOptions } from '../../../client/producer/producer-record.ts';
+import type { SendBatchOptions } from '../../../client/producer/producer-options.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { TransformHandler } from '../../../client/consumer/transform.ts';
 import type { Producer } from '../../../client/producer/producer.ts';
-import type { SendBatchOptions } from '../../../client/producer/producer-record.ts';
+import type { SendBatchOptions } from '../../../client/producer/producer-options.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import type { QueueConfig } from '../../../../client/queue/queue-config.ts';
+import type { QueueConfig } from '../../../../client/admin/queues/queue-config.ts';
 import { groupSubject } from '../../../../proto/console/event-subjects.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';

@@ -4,7 +4,7 @@
  */
 import { type Client, openClient } from '../../../../client/client.ts';
 import type { ConsumerEvent } from '../../../../client/consumer/consumer-options.ts';
-import type { ReadRecord } from '../../../../client/reader/read-record.ts';
+import type { ReadRecord } from '../../../../client/records/read-record.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { GroupProgressChecker } from '../../checkers/group-progress.ts';

@@ -3,20 +3,20 @@
  * other queues skip it. Each transaction commits some copies together with the record of which letters
  * are settled, so an interrupted call can be repeated without creating duplicates.
  */
-import { toRedriveHeaders } from '../../proto/model/delivery.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicPartition } from '../../proto/model/ids.ts';
-import { leaderEpoch, offset } from '../../proto/model/offset.ts';
-import { formatPartition } from '../metadata/cluster-view.ts';
-import { Producer } from '../producer/producer.ts';
-import { estimateRecordBytes, type ProducerRecord } from '../producer/producer-record.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import { toRedriveHeaders } from '../../../proto/model/delivery.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { TopicPartition } from '../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { formatPartition } from '../../metadata/cluster-view.ts';
+import { Producer } from '../../producer/producer.ts';
+import { estimateRecordBytes, type ProducerRecord } from '../../records/producer-record.ts';
+import type { ReadRecord } from '../../records/read-record.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,
   validateCount,
   validateOptions,
-} from '../validation.ts';
+} from '../../validation.ts';
 import {
   type DeadJobs,
   type LetterPartition,

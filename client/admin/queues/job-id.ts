@@ -1,5 +1,10 @@
 /** The ways to name one job. */
-import { formatValue, invalidRequest, validateOffset, validatePartition } from '../validation.ts';
+import {
+  formatValue,
+  invalidRequest,
+  validateOffset,
+  validatePartition,
+} from '../../validation.ts';
 
 /** Where a job's record is. A producer's receipt, a {@link Job} and a {@link JobInfo} all qualify. */
 export interface JobRef {

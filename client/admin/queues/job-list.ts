@@ -1,20 +1,20 @@
 /** Lists a queue's jobs one page at a time, by topic, partition and offset. */
-import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
-import { jobPageLimits, listedContent } from '../../proto/model/delivery.ts';
-import { partitionNumber, type TopicPartition } from '../../proto/model/ids.ts';
-import { type Offset, offset } from '../../proto/model/offset.ts';
-import type { RequestOptions } from '../admin/admin-calls.ts';
-import type { ClientContext } from '../client-context.ts';
-import { withJson } from '../json.ts';
-import { estimateRecordBytes } from '../producer/producer-record.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
+import { queueService } from '../../../proto/generated/highwater/v1/queue.ts';
+import { jobPageLimits, listedContent } from '../../../proto/model/delivery.ts';
+import { partitionNumber, type TopicPartition } from '../../../proto/model/ids.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
+import type { RequestOptions } from '../../context/admin-calls.ts';
+import type { ClientContext } from '../../context/client-context.ts';
+import { withJson } from '../../json.ts';
+import { estimateRecordBytes } from '../../records/producer-record.ts';
+import type { ReadRecord } from '../../records/read-record.ts';
 import {
   invalidRequest,
   rejectUnknownOptions,
   validateChoice,
   validateCount,
   validateOptions,
-} from '../validation.ts';
+} from '../../validation.ts';
 import {
   type DeadJobs,
   type DescribedQueue,

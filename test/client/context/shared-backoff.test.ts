@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ConnectionPool } from '../../../client/connection/connection-pool.ts';
-import { ListOffsetsBatcher } from '../../../client/reader/list-offsets-batcher.ts';
+import { ListOffsetsBatcher } from '../../../client/context/list-offsets-batcher.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
 import { collect, numbers, writeRecords } from '../support/records.ts';

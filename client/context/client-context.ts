@@ -1,10 +1,10 @@
-import type { AdminCalls } from './admin/admin-calls.ts';
-import type { ClientLog } from './client-log.ts';
-import type { ClientRuntime, ConnectionPool } from './connection/connection-pool.ts';
-import type { MetadataWatcher } from './metadata/metadata-watcher.ts';
-import type { ListOffsetsBatcher } from './reader/list-offsets-batcher.ts';
-import type { Session } from './session.ts';
-import type { ClientCounters } from './stats.ts';
+import type { ClientLog } from '../client-log.ts';
+import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
+import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
+import type { Session } from '../session.ts';
+import type { ClientCounters } from '../stats.ts';
+import type { AdminCalls } from './admin-calls.ts';
+import type { ListOffsetsBatcher } from './list-offsets-batcher.ts';
 
 /** The components that the producers, consumers, readers and admin API of one client share. */
 export interface ClientContext {

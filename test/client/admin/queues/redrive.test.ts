@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { startQueue } from './queue-cluster.ts';
+import { startQueue } from '../../queue/queue-cluster.ts';
 
 describe('redriveQueue', () => {
   it('ends when all dead letters have been deleted', async () => {

@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { RequestOptions } from '../../../client/admin/admin-calls.ts';
 import type { Client } from '../../../client/client.ts';
+import type { RequestOptions } from '../../../client/context/admin-calls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';

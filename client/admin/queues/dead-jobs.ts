@@ -3,21 +3,21 @@ import {
   deadLetterHeaderPrefix,
   deadLetterKey,
   redriveGroupSuffix,
-} from '../../proto/model/delivery.ts';
-import type { PartitionRef, TopicPartition } from '../../proto/model/ids.ts';
-import type { QueueSettings } from '../../proto/model/queue-settings.ts';
-import { throwIfAborted } from '../../proto/runtime/abort.ts';
-import type { RequestOptions } from '../admin/admin-calls.ts';
-import { resolveReset, withGroupCoordinator } from '../admin/group-admin.ts';
-import type { ClientContext } from '../client-context.ts';
+} from '../../../proto/model/delivery.ts';
+import type { PartitionRef, TopicPartition } from '../../../proto/model/ids.ts';
+import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
+import { throwIfAborted } from '../../../proto/runtime/abort.ts';
+import type { RequestOptions } from '../../context/admin-calls.ts';
+import type { ClientContext } from '../../context/client-context.ts';
 import {
   fetchCommittedOffsets,
   type GroupCoordinatorClient,
-} from '../consumer/group-coordinator-client.ts';
-import type { ReadRecord } from '../reader/read-record.ts';
-import { Reader } from '../reader/reader.ts';
-import { invalidRequest } from '../validation.ts';
-import { SettledLetters } from './core/settled-letters.ts';
+} from '../../context/group-coordinator-client.ts';
+import { Reader } from '../../reader/reader.ts';
+import type { ReadRecord } from '../../records/read-record.ts';
+import { invalidRequest } from '../../validation.ts';
+import { SettledLetters } from '../core/settled-letters.ts';
+import { resolveReset, withGroupCoordinator } from '../group-admin.ts';
 
 export interface DescribedQueue {
   readonly name: string;

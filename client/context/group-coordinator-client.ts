@@ -6,8 +6,8 @@ import {
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
-import type { ClientContext } from '../client-context.ts';
-import { CoordinatorClient } from '../connection/coordinator-client.ts';
+import type { ClientContext } from './client-context.ts';
+import { CoordinatorClient } from './coordinator-client.ts';
 
 /** Sends requests to the coordinator of one consumer group. */
 export class GroupCoordinatorClient extends CoordinatorClient {

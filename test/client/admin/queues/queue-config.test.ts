@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { RetryOptions } from '../../../client/index.ts';
-import { type QueueConfig, toSettingChanges } from '../../../client/queue/queue-config.ts';
-import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import {
+  type QueueConfig,
+  toSettingChanges,
+} from '../../../../client/admin/queues/queue-config.ts';
+import type { RetryOptions } from '../../../../client/index.ts';
+import { readQueueSettings } from '../../../../proto/model/queue-settings.ts';
 
 const settingsOf = (config: QueueConfig) => readQueueSettings(toSettingChanges(config).set);
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { JobInfo, JobQuery } from '../../../client/index.ts';
-import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
-import { collect, rejectAll } from '../../sim/scenarios/queue-controls.ts';
-import { startQueue } from './queue-cluster.ts';
+import type { JobInfo, JobQuery } from '../../../../client/index.ts';
+import { adminService } from '../../../../proto/generated/highwater/v1/admin.ts';
+import { collect, rejectAll } from '../../../sim/scenarios/queue-controls.ts';
+import { startQueue } from '../../queue/queue-cluster.ts';
 
 async function setUp(...options: Parameters<typeof startQueue>) {
   const q = await startQueue(...options);

@@ -7,9 +7,9 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { BackoffPolicy } from '../../proto/runtime/backoff.ts';
 import { type FailedAttempts, retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
-import type { ClientContext } from '../client-context.ts';
 import { moreInformativeError, rethrowAtCaller, throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
+import type { ClientContext } from './client-context.ts';
 
 /** Asks any broker for the coordinator's address. */
 export type FindCoordinator = (options: {

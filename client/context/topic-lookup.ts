@@ -1,7 +1,7 @@
 /** Looks up a topic or partition that is missing from the cached metadata. */
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { ClientContext } from '../client-context.ts';
+import type { ClientContext } from './client-context.ts';
 
 /** The responding broker may not yet know a topic that was just created through another. */
 const graceMs = 1_000;

@@ -15,7 +15,7 @@ import type { BatchHeader } from '../../proto/records/batch-header.ts';
 import { attributeBits } from '../../proto/records/batch-layout.ts';
 import { openBatch } from '../../proto/records/open-batch.ts';
 import { RecordCursor, type RecordHeader } from '../../proto/records/record-cursor.ts';
-import { preview } from '../typed/value-errors.ts';
+import { preview } from '../validation.ts';
 
 /**
  * A record from a reader or consumer. Its key, value and headers share the memory of the fetched

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { maxOffsetMetadataLength } from '../../../../broker/api/group/group-api.ts';
-import { SettledLetters } from '../../../../client/queue/core/settled-letters.ts';
+import { SettledLetters } from '../../../../client/admin/core/settled-letters.ts';
 
 describe('SettledLetters', () => {
   it('merges neighbours, and moves its position over them', () => {

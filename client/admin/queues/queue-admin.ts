@@ -2,23 +2,23 @@ import {
   type DescribeQueueResponse,
   type QueuePartition,
   queueService,
-} from '../../proto/generated/highwater/v1/queue.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
-import { type QueueSettings, readQueueSettings } from '../../proto/model/queue-settings.ts';
-import { Semaphore } from '../../proto/runtime/concurrency.ts';
-import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
-import type { RequestOptions } from '../admin/admin-calls.ts';
+} from '../../../proto/generated/highwater/v1/queue.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import { type QueueSettings, readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
+import type { RequestOptions } from '../../context/admin-calls.ts';
+import type { ClientContext } from '../../context/client-context.ts';
+import { withJson } from '../../json.ts';
+import type { Topic } from '../../typed/topic.ts';
+import { formatValue, invalidRequest, validateOptions } from '../../validation.ts';
 import {
   type GroupReset,
   type GroupResetStep,
   partitionNames,
   resolveReset,
   withGroupCoordinator,
-} from '../admin/group-admin.ts';
-import type { ClientContext } from '../client-context.ts';
-import { withJson } from '../json.ts';
-import type { Topic } from '../typed/topic.ts';
-import { formatValue, invalidRequest, validateOptions } from '../validation.ts';
+} from '../group-admin.ts';
 import { type DeadJobs, withDeadJobs } from './dead-jobs.ts';
 import { type JobRef, locateJob } from './job-id.ts';
 import { type JobPage, type JobQuery, listJobs } from './job-list.ts';

@@ -4,10 +4,10 @@ import {
   maxQueueAttempts,
   type QueueSettingName,
   type QueueSettingValue,
-} from '../../proto/model/queue-settings.ts';
-import type { SettingInput } from '../../proto/model/topic-config.ts';
-import { type Duration, encodeSetting, type QuantityFor } from '../../proto/model/units.ts';
-import { type Topic, topicNameOf } from '../typed/topic.ts';
+} from '../../../proto/model/queue-settings.ts';
+import type { SettingInput } from '../../../proto/model/topic-config.ts';
+import { type Duration, encodeSetting, type QuantityFor } from '../../../proto/model/units.ts';
+import { type Topic, topicNameOf } from '../../typed/topic.ts';
 import {
   formatValue,
   invalidRequest,
@@ -16,7 +16,7 @@ import {
   validateCount,
   validateList,
   validateOptions,
-} from '../validation.ts';
+} from '../../validation.ts';
 
 /** Queue settings by their stored names. Numbers and booleans may also be strings. Brokers check the ranges. */
 export type StoredQueueConfig = {

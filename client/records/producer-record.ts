@@ -1,10 +1,8 @@
-/** Records and send options as users pass them, and their validation. */
+/** Records as users pass them, and their validation. */
 
 import { isDate, isUint8Array } from 'node:util/types';
-import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { deliverAtHeader, parseDueMs } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LockGuard } from '../../proto/model/locks.ts';
 import { describeSizeLimit } from '../../proto/records/produce-check.ts';
 import {
   headerPair,
@@ -12,13 +10,7 @@ import {
   type RecordBytes,
   type RecordHeaders,
 } from '../../proto/records/record-writer.ts';
-import {
-  formatValue,
-  invalidRequest,
-  rejectUnknownOptions,
-  validateChoice,
-  validateOptions,
-} from '../validation.ts';
+import { formatValue, invalidRequest } from '../validation.ts';
 
 /** A record to send. Strings are encoded as UTF-8. */
 export interface ProducerRecord {
@@ -60,43 +52,6 @@ export interface ProducerRecord {
 
 type HeaderPair = readonly [name: string, value: RecordBytes];
 
-/** Options for {@link Producer.send}. */
-export interface SendOptions {
-  /**
-   * Acknowledgement level for this call.
-   * @defaultValue the producer's `acks`
-   */
-  readonly acks?: Acks;
-  /**
-   * A {@link Lock}, or its name and token. The write fails with `LOCK_LOST` once a later holder has
-   * fenced the topic or written to the partition. Implies `acks: 'all'`.
-   * @defaultValue no guard
-   */
-  readonly guard?: LockGuard;
-  /**
-   * Rejects the call with `CANCELLED`. Records that are already in a batch may still be written.
-   */
-  readonly signal?: AbortSignal;
-}
-
-/** Options for {@link Producer.sendBatch}. */
-export interface SendBatchOptions extends SendOptions {
-  /**
-   * Writes all records or none. Records of one topic with the same key, the same explicit partition,
-   * or neither, form one batch. Any others are written in a short transaction under a generated
-   * transactional ID, which needs `acks: 'all'` and is not ordered with other sends in flight.
-   * @defaultValue false
-   */
-  readonly atomic?: boolean;
-  /**
-   * Writes only if this is the partition's log end offset, and fails with `OFFSET_MISMATCH`
-   * otherwise. All records form one batch in the first record's partition.
-   * Use it for optimistic concurrency or to enforce a single writer.
-   * @defaultValue no condition
-   */
-  readonly expectedOffset?: bigint;
-}
-
 const recordNames: Readonly<Record<keyof ProducerRecord, true>> = {
   topic: true,
   value: true,
@@ -123,26 +78,6 @@ const advice = new Map([
 ]);
 /** September 2001. A smaller number is a delay or a time in seconds, and would be due at once. */
 const minDeliverAtMs = 1e12;
-/** Checked strictly: ignoring a misplaced `expectedOffset` would make the write unconditional. */
-const optionNames = {
-  send: { acks: true, guard: true, signal: true },
-  sendBatch: { acks: true, guard: true, signal: true, atomic: true, expectedOffset: true },
-  writer: { acks: true, guard: true },
-} as const;
-
-/** Validates the options of a call and returns its acknowledgement level. */
-export function resolveAcks(
-  options: SendOptions | undefined,
-  defaultAcks: Acks,
-  call: keyof typeof optionNames,
-): Acks {
-  if (options === undefined) return defaultAcks;
-  rejectUnknownOptions<object>(validateOptions(options, call), optionNames[call], call);
-  const { acks, guard } = options;
-  if (guard !== undefined)
-    return validateChoice<Acks>(acks ?? 'all', ['all'], 'with a guard, acks');
-  return acks === undefined ? defaultAcks : validateChoice(acks, acksLevels, 'acks');
-}
 
 /** Whether the records of an atomic send may belong in different partitions. */
 export function maySpanPartitions(records: readonly ProducerRecord[]): boolean {
