@@ -33,8 +33,8 @@ export interface LogMetadata {
   /** A lower bound, since not every advance is saved. */
   readonly highWatermark: Offset;
   /** Everything below is flushed. Also the log end, unless `LogStore` marks the log as active. */
-  readonly recoveryPoint: LogPosition;
-  /** A truncation to the recovery point is committed, but the files may not reflect it yet. */
+  readonly checkpointEnd: LogPosition;
+  /** A truncation to the checkpoint end is committed, but the files may not reflect it yet. */
   readonly isTruncating: boolean;
   readonly bytes: number;
   /** The largest timestamp in the oldest segment, or -1 if it has none or it is unknown. */
@@ -47,7 +47,7 @@ export interface LogMetadata {
    */
   readonly verifiedEpoch: number;
   /**
-   * The stored end when the epoch was verified, if that is above the recovery point. A log that
+   * The stored end when the epoch was verified, if that is above the checkpoint end. A log that
    * recovers to less is damaged: its verified epoch would win elections over complete logs.
    */
   readonly verifiedEnd?: Offset | undefined;
@@ -78,7 +78,7 @@ export function newLogMetadata(
     flushMode,
     logStartOffset: start,
     highWatermark: start,
-    recoveryPoint: { offset: start, segmentBase: start, position: 0 },
+    checkpointEnd: { offset: start, segmentBase: start, position: 0 },
     isTruncating: false,
     bytes: 0,
     oldestTimestamp: -1,
@@ -93,10 +93,10 @@ export function newLogMetadata(
 
 /** Whether the log should have flushed data on disk. */
 export function hasBytes({
-  recoveryPoint,
+  checkpointEnd,
   logStartOffset,
-}: Pick<LogMetadata, 'recoveryPoint' | 'logStartOffset'>): boolean {
-  return recoveryPoint.position > 0 || recoveryPoint.offset > logStartOffset;
+}: Pick<LogMetadata, 'checkpointEnd' | 'logStartOffset'>): boolean {
+  return checkpointEnd.position > 0 || checkpointEnd.offset > logStartOffset;
 }
 
 /** Whether the log may have lost stored records, through corruption or with the page cache. */
@@ -124,9 +124,9 @@ export function encodeLogMetadata(metadata: LogMetadata): Buffer {
   const numbers = [
     metadata.logStartOffset,
     metadata.highWatermark,
-    metadata.recoveryPoint.offset,
-    metadata.recoveryPoint.segmentBase,
-    metadata.recoveryPoint.position,
+    metadata.checkpointEnd.offset,
+    metadata.checkpointEnd.segmentBase,
+    metadata.checkpointEnd.position,
     metadata.bytes,
     metadata.oldestTimestamp,
     metadata.journalFence,
@@ -175,7 +175,7 @@ export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
   };
   const logStartOffset = offset(number());
   const highWatermark = offset(number());
-  const recoveryPoint = {
+  const checkpointEnd = {
     offset: offset(number()),
     segmentBase: offset(number()),
     position: number(),
@@ -194,7 +194,7 @@ export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
     flushMode: (flagBits & flags.os) === 0 ? 'ack' : 'os',
     logStartOffset,
     highWatermark,
-    recoveryPoint,
+    checkpointEnd,
     isTruncating: (flagBits & flags.truncating) !== 0,
     bytes: size,
     oldestTimestamp,

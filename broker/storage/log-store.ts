@@ -63,13 +63,13 @@ export class LogChanges {
     return this;
   }
 
-  /** Sets the active flag: the log may extend past its recovery point, so startup recovers it. */
+  /** Sets the active flag: the log may extend past its checkpoint end, so startup recovers it. */
   markActive(key: TopicIdPartition): this {
     this.list.push({ table: activeTable, key: encodeLogKey(key), value: empty });
     return this;
   }
 
-  /** Clears the active flag: the log ends at its recovery point. */
+  /** Clears the active flag: the log ends at its checkpoint end. */
   markIdle(key: TopicIdPartition): this {
     this.list.push({ table: activeTable, key: encodeLogKey(key), value: undefined });
     return this;

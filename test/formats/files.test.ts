@@ -51,7 +51,7 @@ describe('the data directory', () => {
       flushMode: fc.constantFrom('ack', 'os'),
       logStartOffset: anyOffset,
       highWatermark: anyOffset,
-      recoveryPoint: fc.record({ offset: anyOffset, segmentBase: anyOffset, position: count }),
+      checkpointEnd: fc.record({ offset: anyOffset, segmentBase: anyOffset, position: count }),
       isTruncating: fc.boolean(),
       bytes: count,
       oldestTimestamp: timestamp,

@@ -49,7 +49,7 @@ export class CompactionDeadlines {
     if (first === active || this.#isOverdue(log, await this.#firstArrival(log, segments, active))) {
       this.#lastRoll.set(log, { offset: log.logEndOffset, atMs: this.#context.expiryTime() });
       await log.roll();
-    } else if (!log.isActive && log.recoveryPoint.segmentBase < active.baseOffset) {
+    } else if (!log.isActive && log.checkpointEnd.segmentBase < active.baseOffset) {
       // The last roll could not create its file, and no checkpoint completes it for an idle log.
       await log.roll();
     }

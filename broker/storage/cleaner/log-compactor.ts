@@ -250,7 +250,7 @@ class Compaction {
     const { compaction, segmentBytes, retentionMs } = log.config;
     const sealed = segments.sealed();
     if (compaction === undefined || log.isClosed || sealed.length === 0) return undefined;
-    if (log.recoveryPoint.segmentBase < segments.active.baseOffset) await log.flush();
+    if (log.checkpointEnd.segmentBase < segments.active.baseOffset) await log.flush();
     const { cleanedTo, nextHorizonMs } = this.#progress.get(log);
     const nowMs = this.#context.expiryTime();
     const described = [];
@@ -263,7 +263,7 @@ class Compaction {
       {
         segments: described,
         highWatermark: Math.min(log.transactions.lastStableOffset ?? 0, this.#highWatermark),
-        flushedTo: log.recoveryPoint.segmentBase,
+        flushedTo: log.checkpointEnd.segmentBase,
         cleanedTo,
         nextHorizonMs,
         // People rely on max.compaction.lag.ms to erase data, so no queue may delay it.

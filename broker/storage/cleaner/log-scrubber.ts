@@ -62,7 +62,7 @@ export class LogScrubber {
   async scrub(log: PartitionLog, throttle: TokenBucket, path?: string): Promise<ScrubReport> {
     let bytes = 0;
     if (!this.mayScrub(log)) return { bytes, damage: undefined };
-    // The scan ends at the recovery point, but a reader may have hit corruption beyond it.
+    // The scan ends at the checkpoint end, but a reader may have hit corruption beyond it.
     if (path !== undefined) await log.flush();
     const files = await this.#listFiles(log);
     if (checkLogStart(log, files) !== undefined) {
@@ -195,16 +195,16 @@ function checkLogStart(log: PartitionLog, files: readonly SegmentFile[]): FoundD
   return { at, path: first?.path ?? log.folder, position: 0, reason, keptPath: undefined };
 }
 
-/** Returns every file but the last, plus the last one up to the recovery point. */
-function stableFiles({ recoveryPoint }: PartitionLog, files: readonly SegmentFile[]): StableFile[] {
-  const { offset: endOffset, position: bytes, segmentBase } = recoveryPoint;
+/** Returns every file but the last, plus the last one up to the checkpoint end. */
+function stableFiles({ checkpointEnd }: PartitionLog, files: readonly SegmentFile[]): StableFile[] {
+  const { offset: endOffset, position: bytes, segmentBase } = checkpointEnd;
   const last = files.at(-1);
   const sealed = files.flatMap((file, index) => {
     const next = files[index + 1];
     return next === undefined ? [] : [{ ...file, endOffset: next.baseOffset }];
   });
   if (last === undefined) return sealed;
-  if (endsBefore(files, recoveryPoint)) return [...sealed, { ...last, endOffset }];
+  if (endsBefore(files, checkpointEnd)) return [...sealed, { ...last, endOffset }];
   return last.baseOffset === segmentBase ? [...sealed, { ...last, bytes, endOffset }] : sealed;
 }
 

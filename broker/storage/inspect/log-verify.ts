@@ -93,7 +93,7 @@ async function verifyLog(
   const [first] = files;
   if (first !== undefined && first.baseOffset > metadata.logStartOffset)
     addProblem('the preceding segment is missing', first.path, 0);
-  const stored = directory.redo?.storedTo.get(name) ?? metadata.recoveryPoint;
+  const stored = directory.redo?.storedTo.get(name) ?? metadata.checkpointEnd;
   let next: number | undefined;
   let epoch = -1;
   for (const [at, file] of files.entries()) {
@@ -120,10 +120,10 @@ async function verifyLog(
       state.torn.push(name);
     else addProblem(end.reason ?? 'invalid batch', file.path, end.position);
   }
-  const point = metadata.recoveryPoint.offset;
-  if ((next ?? metadata.logStartOffset) < point)
+  const end = metadata.checkpointEnd.offset;
+  if ((next ?? metadata.logStartOffset) < end)
     addProblem(
-      `the log ends at offset ${next ?? metadata.logStartOffset}, but was stored up to ${point}`,
+      `the log ends at offset ${next ?? metadata.logStartOffset}, but was stored up to ${end}`,
     );
 }
 
@@ -161,7 +161,7 @@ async function verifySegment(
     state.batches++;
     state.bytes += header.byteLength;
     const isRetained = header.baseOffset >= metadata.logStartOffset;
-    const isCheckpointed = isRetained && header.baseOffset < metadata.recoveryPoint.offset;
+    const isCheckpointed = isRetained && header.baseOffset < metadata.checkpointEnd.offset;
     const known = epochAt(metadata.epochs, offset(header.baseOffset));
     if (isCheckpointed && known !== header.leaderEpoch) {
       const reason = `leader epoch ${header.leaderEpoch} does not match the epoch history, which has ${String(known)}`;

@@ -1,7 +1,7 @@
 /**
  * Periodically checkpoints the logs that are in use, and unloads those that have gone quiet.
  *
- * Bytes above a recovery point slow down crash recovery, while flushing them costs disk time. The
+ * Bytes above a checkpoint end slow down crash recovery, while flushing them costs disk time. The
  * logs therefore split a recovery budget, and each is flushed only once it exceeds its share.
  */
 import type { Timer } from '../../../proto/runtime/clock.ts';

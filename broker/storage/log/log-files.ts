@@ -33,7 +33,7 @@ interface LogView extends EpochSource {
   readonly folder: string;
   readonly logStartOffset: Offset;
   readonly highWatermark: Offset;
-  readonly recoveryPoint: LogPosition;
+  readonly checkpointEnd: LogPosition;
   readonly damage: LogDamage | undefined;
   readonly isAbandoned: boolean;
 }
@@ -78,7 +78,7 @@ export class LogFiles {
     const files = await listSegmentFiles(fs, log.folder);
     // A vanished file may still be open. New writes to its path must not go to that handle.
     await handles.invalidateFolders(new Set([log.folder]));
-    if (!endsBefore(files, log.recoveryPoint) && !hasLostFile(loaded, files)) return this.load();
+    if (!endsBefore(files, log.checkpointEnd) && !hasLostFile(loaded, files)) return this.load();
     const end = await this.#findValidEnd(files.at(-1));
     // Only a log that is marked as damaged may end up shorter than requested.
     if (to !== 'all' && to > end.offset && log.damage === undefined) return this.load();
@@ -154,7 +154,7 @@ export class LogFiles {
 
   async #load(): Promise<SegmentSet> {
     const { store } = this.#context;
-    const { key, logStartOffset, highWatermark, recoveryPoint, isAbandoned } = this.#log;
+    const { key, logStartOffset, highWatermark, checkpointEnd, isAbandoned } = this.#log;
     // The folder may already belong to a new log with the same key.
     if (isAbandoned)
       throw new HighwaterError(
@@ -165,12 +165,12 @@ export class LogFiles {
     // Clean up after an interrupted compaction on the first load only. Later, a `.cleaned` file may
     // belong to a running pass.
     const listed =
-      this.#wasLoaded || recoveryPoint.offset === 0 ? undefined : await finishSwaps(context);
-    // Bytes past the recovery point were written by a process that died before acknowledging them.
+      this.#wasLoaded || checkpointEnd.offset === 0 ? undefined : await finishSwaps(context);
+    // Bytes past the checkpoint end were written by a process that died before acknowledging them.
     const removeTo = store.removableTo(key, logStartOffset, highWatermark);
-    const files = await trimFiles(context, { removeTo, end: recoveryPoint }, listed);
+    const files = await trimFiles(context, { removeTo, end: checkpointEnd }, listed);
     try {
-      this.#segments = await SegmentSet.load(context, files, recoveryPoint);
+      this.#segments = await SegmentSet.load(context, files, checkpointEnd);
     } catch (error) {
       // Set the active flag so that the next startup recovers this log.
       if (HighwaterError.from(error).code === 'CORRUPT_LOG')

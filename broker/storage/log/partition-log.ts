@@ -10,8 +10,8 @@
  * which run one at a time in call order.
  *
  * Invariants:
- * - logStartOffset <= highWatermark <= logEndOffset, and recoveryPoint <= logEndOffset.
- * - The active flag is durable before anything above the recovery point counts as stored, so crash
+ * - logStartOffset <= highWatermark <= logEndOffset, and checkpointEnd <= logEndOffset.
+ * - The active flag is durable before anything above the checkpoint end counts as stored, so crash
  *   recovery can skip the logs that do not have it.
  */
 
@@ -85,7 +85,7 @@ export interface LogListener {
 }
 
 /**
- * - `minUnflushedBytes`: flush only if this many bytes lie above the recovery point. Does not wait
+ * - `minUnflushedBytes`: flush only if this many bytes lie above the checkpoint end. Does not wait
  *   for writes blocked by a full disk, because a deletion queued behind it may free the space.
  * - `'unload'`: flush everything, then unload the log unless more has been appended.
  */
@@ -150,7 +150,7 @@ export class PartitionLog {
     this.#config = config;
     this.#scheduleCheckpoint = scheduleCheckpoint;
 
-    const end = metadata.recoveryPoint.offset;
+    const end = metadata.checkpointEnd.offset;
     this.#logEndOffset = end;
     this.#recoveredEnd = end;
     // The saved high watermark and epochs may refer to batches that were lost in a crash before the
@@ -195,8 +195,8 @@ export class PartitionLog {
   }
 
   /** Everything below it is flushed to the segment files. */
-  get recoveryPoint(): LogPosition {
-    return this.#metadata.recoveryPoint;
+  get checkpointEnd(): LogPosition {
+    return this.#metadata.checkpointEnd;
   }
 
   get epochs(): EpochHistory {
@@ -677,7 +677,7 @@ export class PartitionLog {
     const metadata = this.#metadata;
     this.#verifiedEnd = offset(0);
     this.#recoveredEnd = lower(this.#recoveredEnd, bounds.end.offset);
-    metadata.recoveryPoint = bounds.end;
+    metadata.checkpointEnd = bounds.end;
     metadata.oldestTimestamp = -1; // It may have come from a truncated batch.
     metadata.highWatermark = lower(metadata.highWatermark, bounds.end.offset);
     metadata.journalFence = journal.nextSequence;
@@ -743,7 +743,7 @@ export class PartitionLog {
       await this.#writer.flushFiles();
       // A journal block whose write failed may still be intact, and redoing it would overwrite
       // newer batches. Everything is now flushed in place, so fence off all existing blocks.
-      this.#metadata.recoveryPoint = segments.end;
+      this.#metadata.checkpointEnd = segments.end;
       this.#metadata.journalFence = this.#context.journal.nextSequence;
       await this.saveMetadata();
       this.#setProducers(await this.#replayProducers(segments, end).catch(ignoreDamagedLog));
@@ -827,7 +827,7 @@ export class PartitionLog {
       if (loaded !== undefined && !this.#isAbandoned) await this.#removeDropped(loaded);
       return this.logStartOffset;
     }
-    await this.#advanceRecoveryPoint(to);
+    await this.#advanceCheckpointEnd(to);
     const written = this.#writer.writtenEnd;
     if (to > written) {
       // Delete at least the written records, which may free enough space for the rest.
@@ -840,10 +840,10 @@ export class PartitionLog {
   }
 
   /** Recovery must never start in a deleted segment, so checkpoint up to `to` if it is written. */
-  async #advanceRecoveryPoint(to: Offset): Promise<void> {
-    if (this.recoveryPoint.offset <= to) await this.#checkpoint({ minUnflushedBytes: 0 });
+  async #advanceCheckpointEnd(to: Offset): Promise<void> {
+    if (this.checkpointEnd.offset <= to) await this.#checkpoint({ minUnflushedBytes: 0 });
     // Writes that were blocked by a full disk may have completed during that flush.
-    if (this.recoveryPoint.offset < to && to <= this.#writer.writtenEnd)
+    if (this.checkpointEnd.offset < to && to <= this.#writer.writtenEnd)
       await this.#checkpoint({ minUnflushedBytes: 0 });
     // After a fatal error, the checkpoints above did nothing.
     if (this.#context.fatalError() !== undefined)
@@ -858,8 +858,8 @@ export class PartitionLog {
     const segments = await this.segments();
     // Only sealed segments can be deleted.
     if (to === segments.active.endOffset) await this.#writer.roll(segments);
-    // A segment that ends at the recovery point may be deleted, so point at the next one instead.
-    this.#moveRecoveryPointToNextSegment(segments);
+    // A segment that ends at the checkpoint end may be deleted, so point at the next one instead.
+    this.#moveCheckpointEndToNextSegment(segments);
     // Keep the current active segment even if it is sealed in the meantime: recovery starts in it,
     // and no snapshot covers its producers.
     const removeTo = lower(to, segments.active.baseOffset);
@@ -879,11 +879,11 @@ export class PartitionLog {
     await this.#removeDropped(segments).finally(() => this.markChanged());
   }
 
-  /** If the recovery point is the end of a sealed segment, expresses it as the start of the next. */
-  #moveRecoveryPointToNextSegment(segments: SegmentSet): void {
-    const point = this.recoveryPoint.offset;
-    if (segments.floor(point)?.baseOffset === point)
-      this.#metadata.recoveryPoint = { offset: point, segmentBase: point, position: 0 };
+  /** If the checkpoint end is the end of a sealed segment, expresses it as the start of the next. */
+  #moveCheckpointEndToNextSegment(segments: SegmentSet): void {
+    const { offset } = this.checkpointEnd;
+    if (segments.floor(offset)?.baseOffset === offset)
+      this.#metadata.checkpointEnd = { offset, segmentBase: offset, position: 0 };
   }
 
   /**
@@ -907,7 +907,7 @@ export class PartitionLog {
 
   // Checkpoints
 
-  /** Whether the active flag is set, meaning that the files may extend past the recovery point. */
+  /** Whether the active flag is set, meaning that the files may extend past the checkpoint end. */
   get isActive(): boolean {
     return this.#activeFlag !== undefined;
   }
@@ -924,9 +924,9 @@ export class PartitionLog {
     return !this.#hasChanged && this.storedEnd === this.#logEndOffset;
   }
 
-  /** The bytes above the recovery point, which recovery would have to scan. */
+  /** The bytes above the checkpoint end, which recovery would have to scan. */
   get unflushedBytes(): number {
-    return this.#files.loaded?.bytesAbove(this.recoveryPoint) ?? 0;
+    return this.#files.loaded?.bytesAbove(this.checkpointEnd) ?? 0;
   }
 
   /** Includes the log in the next checkpoint round. */
@@ -941,7 +941,7 @@ export class PartitionLog {
     return this.checkpoint({ minUnflushedBytes: 0 });
   }
 
-  /** Flushes the segments, then saves the new recovery point and a producer snapshot atomically. */
+  /** Flushes the segments, then saves the new checkpoint end and a producer snapshot atomically. */
   checkpoint(mode: CheckpointMode, flushLimit?: Semaphore): Promise<void> {
     return this.runOperation(() => this.#checkpoint(mode, flushLimit));
   }
@@ -973,7 +973,7 @@ export class PartitionLog {
       this.#config.flush === 'os' || this.#isSwitchingToOsFlush || this.#writer.reliesOnPageCache;
     this.#metadata.flushMode = usesPageCache ? 'os' : 'ack';
     this.#metadata.verifiedEnd =
-      this.#verifiedEnd > this.recoveryPoint.offset ? this.#verifiedEnd : undefined;
+      this.#verifiedEnd > this.checkpointEnd.offset ? this.#verifiedEnd : undefined;
     try {
       await this.#context.store.commit(changes.metadata(this.key, this.#metadata));
     } catch (error) {
@@ -1004,24 +1004,24 @@ export class PartitionLog {
     );
     // The log was deleted meanwhile, or is damaged and awaits truncation or recovery.
     if (segments === undefined) return;
-    if (mode !== 'unload' && segments.bytesAbove(this.recoveryPoint) < mode.minUnflushedBytes) {
+    if (mode !== 'unload' && segments.bytesAbove(this.checkpointEnd) < mode.minUnflushedBytes) {
       if (hasChanged) await this.saveMetadata();
       return;
     }
 
     const snapshot = this.#loadProducers()?.snapshot(this.#logEndOffset);
     await this.#writer.waitForWritten(this.#logEndOffset, mode === 'unload' ? 'wait' : 'give-up');
-    // Pick the point before flushing, to keep it close to the snapshot. Recovery replays producers
-    // from the snapshot, and finds a batch below the point only by scanning its segment from the
+    // Pick the end before flushing, to keep it close to the snapshot. Recovery replays producers
+    // from the snapshot, and finds a batch below that end only by scanning its segment from the
     // start.
-    const recoveryPoint = segments.end;
+    const checkpointEnd = segments.end;
     const flush = (): Promise<boolean> => this.#writer.flushInPlace();
     await (flushLimit?.run(flush) ?? flush());
-    this.#metadata.recoveryPoint = recoveryPoint;
+    this.#metadata.checkpointEnd = checkpointEnd;
     this.#updateSizeAndAge(segments);
 
     const changes = new LogChanges();
-    const isSnapshotFlushed = snapshot !== undefined && snapshot.endOffset <= recoveryPoint.offset;
+    const isSnapshotFlushed = snapshot !== undefined && snapshot.endOffset <= checkpointEnd.offset;
     if (isSnapshotFlushed) {
       // Keep one snapshot at or below the high watermark, for truncation to replay from.
       changes.producers(this.key, snapshot, store.latestSnapshotEnd(this.key, this.highWatermark));
@@ -1032,14 +1032,14 @@ export class PartitionLog {
   }
 
   async #commitAndUnload(changes: LogChanges, snapshotEnd: number | undefined): Promise<void> {
-    const isFlushed = this.#logEndOffset === this.recoveryPoint.offset && this.unstoredBytes === 0;
+    const isFlushed = this.#logEndOffset === this.checkpointEnd.offset && this.unstoredBytes === 0;
     if (!isFlushed || snapshotEnd !== this.#logEndOffset) return this.saveMetadata(changes);
     await this.saveMetadata(changes.markIdle(this.key));
     this.#activeFlag = undefined;
     // The journal is redone only for active logs, so the writer must set the flag again first.
     this.#writer.detach();
     // An append may have arrived during the commit.
-    if (this.#logEndOffset === this.recoveryPoint.offset) this.#unload();
+    if (this.#logEndOffset === this.checkpointEnd.offset) this.#unload();
   }
 
   #unloadIfInactive(): Promise<void> {
@@ -1071,7 +1071,7 @@ export class PartitionLog {
   // For the cleaner and the log directory
 
   get activeSegmentBase(): Offset {
-    return this.#files.loaded?.active.baseOffset ?? this.recoveryPoint.segmentBase;
+    return this.#files.loaded?.active.baseOffset ?? this.checkpointEnd.segmentBase;
   }
 
   /** The end of the records that this replica has compacted. */
@@ -1110,12 +1110,12 @@ export class PartitionLog {
         return;
       const segments = await this.segments();
       await this.#writer.roll(segments);
-      if (segments.active.baseOffset === this.recoveryPoint.segmentBase) return;
+      if (segments.active.baseOffset === this.checkpointEnd.segmentBase) return;
       // The new file marks the end of the sealed one, for the scrubber and the offline tools.
       const { fs } = this.#context;
       await (await fs.open(segments.active.path, 'create')).close();
       await fs.syncDirectory(this.folder);
-      this.#moveRecoveryPointToNextSegment(segments);
+      this.#moveCheckpointEndToNextSegment(segments);
       await this.saveMetadata();
     });
   }

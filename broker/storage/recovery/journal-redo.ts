@@ -3,7 +3,7 @@
  * idempotent, and must run before anything reads the segments.
  *
  * An entry is redone only if its log is flagged active and the entry lies above both the log's
- * fence and its recovery point. Any other entry is already flushed, or its log has since been
+ * fence and its checkpoint end. Any other entry is already flushed, or its log has since been
  * truncated, deleted or recreated.
  */
 
@@ -172,7 +172,7 @@ async function redoRuns(
     for (const entry of entries) {
       const name = logName(entry.key);
       const metadata = options.active.get(name);
-      if (metadata === undefined || isFlushed(entry, metadata.recoveryPoint)) continue;
+      if (metadata === undefined || isFlushed(entry, metadata.checkpointEnd)) continue;
       // Blocks below the fence predate a truncation, or belong to an earlier log of the same name.
       if (header.sequence < metadata.journalFence) continue;
       writer.add(`${options.logsPath}/${name}`, entry);
@@ -189,9 +189,9 @@ async function redoRuns(
   return storedTo;
 }
 
-function isFlushed({ segmentBase, position, bytes }: JournalEntry, point: LogPosition): boolean {
-  if (segmentBase !== point.segmentBase) return segmentBase < point.segmentBase;
-  return position + bytes <= point.position;
+function isFlushed({ segmentBase, position, bytes }: JournalEntry, end: LogPosition): boolean {
+  if (segmentBase !== end.segmentBase) return segmentBase < end.segmentBase;
+  return position + bytes <= end.position;
 }
 
 async function readRun(file: ReadableFile): Promise<Run | undefined> {

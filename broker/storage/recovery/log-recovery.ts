@@ -1,5 +1,5 @@
 /**
- * Recovers one log after a crash. Every batch above the recovery point is verified, and the log is
+ * Recovers one log after a crash. Every batch above the checkpoint end is verified, and the log is
  * truncated at the first invalid one. If that is corruption rather than a torn write, the bytes are
  * copied first and the log is marked as damaged (rules B4.15, B5.5).
  *
@@ -64,13 +64,13 @@ export async function recoverLog(
   if (known.isTruncating && !input.hadMissingFiles) {
     // Finish the truncation that was committed before the crash.
     const removeTo = context.store.removableTo(key, known.logStartOffset, known.highWatermark);
-    const remaining = await trimFiles(logFolder, { removeTo, end: known.recoveryPoint }, files);
+    const remaining = await trimFiles(logFolder, { removeTo, end: known.checkpointEnd }, files);
     const tail = await scan(context, known, remaining, known);
     const whole = { verdict: 'whole', fallbackReason: undefined } as const;
     return commitRecovery(context, logFolder, { key, known, files: remaining, tail, ...whole });
   }
   const isReachable =
-    stored !== 'damaged' && !input.hadMissingFiles && reachesRecoveryPoint(files, known);
+    stored !== 'damaged' && !input.hadMissingFiles && reachesCheckpointEnd(files, known);
   const from = isReachable ? known : rewindToOldestFile(known, files);
   const tail = await scan(context, from, files, known);
   // A log that ends below the offset at which its epoch was verified has lost records (rule 6.6).
@@ -100,14 +100,14 @@ export async function recoverLog(
   });
 }
 
-/** Verifies the log from the recovery point of `from`, rewriting it from that of `known`. */
+/** Verifies the log from the checkpoint end of `from`, rewriting it from that of `known`. */
 async function scan(
   context: LogContext,
   from: LogMetadata,
   files: readonly SegmentFile[],
   known: LogMetadata,
 ): Promise<TailScan> {
-  let end = from.recoveryPoint;
+  let end = from.checkpointEnd;
   let epochs: EpochHistory = from.epochs.filter((entry) => entry.startOffset <= end.offset);
   let bytesScanned = 0;
   let reason: string | undefined;
@@ -131,7 +131,7 @@ async function scan(
     scanned.push(file);
     const lease = await context.handles.lease(file.path, 'write');
     try {
-      const flushedTo = bytesBelow(file, known.recoveryPoint);
+      const flushedTo = bytesBelow(file, known.checkpointEnd);
       const reader = new RewritingReader(lease.handle, flushedTo);
       const result = await scanSegment(reader, range, ({ header }) => {
         epochs = addEpoch(epochs, header.leaderEpoch, header.baseOffset);
@@ -154,7 +154,7 @@ async function scan(
       epochs = [...epochs, entry];
     }
   }
-  return { start: from.recoveryPoint, end, epochs, bytesScanned, scanned, reason };
+  return { start: from.checkpointEnd, end, epochs, bytesScanned, scanned, reason };
 }
 
 function addEpoch(epochs: EpochHistory, epoch: number, baseOffset: Offset): EpochHistory {
@@ -204,7 +204,7 @@ async function commitRecovery(
   const hasEarlierDamage = known.damage !== undefined && known.damage.at < tail.start.offset;
   const damage =
     verdict === 'damaged' && !hasEarlierDamage
-      ? { at: tail.end.offset, logEndBefore: known.recoveryPoint.offset }
+      ? { at: tail.end.offset, logEndBefore: known.checkpointEnd.offset }
       : known.damage;
   // Corrupt metadata is evidence of damage in itself, and a replacement would lack a journal fence.
   const isMetadataIntact = context.store.metadata(key) !== 'damaged';
@@ -233,7 +233,7 @@ async function commitRecovery(
     ...known,
     logStartOffset,
     highWatermark,
-    recoveryPoint: tail.end,
+    checkpointEnd: tail.end,
     verifiedEnd: undefined,
     isTruncating: false,
     bytes: sumBytes(remaining),
@@ -300,16 +300,16 @@ async function syncFile(context: LogContext, file: SegmentFile): Promise<void> {
   }
 }
 
-function reachesRecoveryPoint(files: readonly SegmentFile[], metadata: LogMetadata): boolean {
+function reachesCheckpointEnd(files: readonly SegmentFile[], metadata: LogMetadata): boolean {
   if (files.length === 0) return !hasBytes(metadata);
-  const { recoveryPoint: point } = metadata;
-  const file = files.find(({ baseOffset }) => baseOffset === point.segmentBase);
-  if (file === undefined) return point.position === 0;
-  return file.bytes >= point.position;
+  const { checkpointEnd: end } = metadata;
+  const file = files.find(({ baseOffset }) => baseOffset === end.segmentBase);
+  if (file === undefined) return end.position === 0;
+  return file.bytes >= end.position;
 }
 
 /**
- * Moves the recovery point to the oldest file, so that everything is verified. If the oldest files
+ * Moves the checkpoint end to the oldest file, so that everything is verified. If the oldest files
  * are missing, the rest is discarded too: silently raising the log start offset instead would make
  * the followers delete the same records.
  */
@@ -318,7 +318,7 @@ function rewindToOldestFile(known: LogMetadata, files: readonly SegmentFile[]): 
   const base = oldest < known.logStartOffset ? oldest : known.logStartOffset;
   return {
     ...known,
-    recoveryPoint: { offset: base, segmentBase: base, position: 0 },
+    checkpointEnd: { offset: base, segmentBase: base, position: 0 },
     epochs: [],
   };
 }

@@ -137,8 +137,8 @@ async function findLogsWithoutFolder(
 }
 
 /**
- * Marks active logs as damaged if their folder is missing or their files end below the recovery
- * point. This must precede the journal redo, which would restore a file's length and hide the hole.
+ * Marks active logs as damaged if their folder is missing or their files end below the checkpoint
+ * end. This must precede the journal redo, which would restore a file's length and hide the hole.
  */
 async function markShortLogs(
   { fs, path }: DataDirectory,
@@ -151,14 +151,14 @@ async function markShortLogs(
   await forEachConcurrent(store.activeKeys(), maxConcurrentStats, async (key) => {
     const metadata = store.metadata(key);
     if (typeof metadata !== 'object') return;
-    const { recoveryPoint: point, logStartOffset } = metadata;
+    const { checkpointEnd: end, logStartOffset } = metadata;
     const isGone = gone.has(logName(key));
-    const file = `${path}/logs/${logName(key)}/${segmentFileName(point.segmentBase)}`;
-    const bytes = isGone || point.position === 0 ? 0 : ((await fs.stat(file))?.bytes ?? 0);
-    if (!isGone && bytes >= point.position) return;
-    const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, point.segmentBase);
+    const file = `${path}/logs/${logName(key)}/${segmentFileName(end.segmentBase)}`;
+    const bytes = isGone || end.position === 0 ? 0 : ((await fs.stat(file))?.bytes ?? 0);
+    if (!isGone && bytes >= end.position) return;
+    const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, end.segmentBase);
     const at = offset(Math.min(lostFrom, metadata.damage?.at ?? lostFrom));
-    changes.metadata(key, { ...metadata, damage: { at, logEndBefore: point.offset } });
+    changes.metadata(key, { ...metadata, damage: { at, logEndBefore: end.offset } });
     short.push(key);
   });
   if (short.length > 0) await store.commit(changes);

@@ -199,7 +199,7 @@ export const storageMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/storage/recovery/log-recovery.ts',
-        find: 'bytesBelow(file, known.recoveryPoint)',
+        find: 'bytesBelow(file, known.checkpointEnd)',
         replace: 'file.bytes',
       },
     ],
@@ -267,7 +267,7 @@ export const storageMutants: readonly Mutant[] = [
   {
     name: 'storage/checkpoint-without-flush',
     rule: 'B5.5',
-    breaks: 'The recovery point advances over unflushed bytes.',
+    breaks: 'The checkpoint end advances over unflushed bytes.',
     patches: [
       {
         file: 'broker/storage/log/partition-log.ts',

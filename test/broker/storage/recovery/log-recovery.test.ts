@@ -36,7 +36,7 @@ async function createWorld(segmentBytes: number): Promise<LogWorld> {
 }
 
 describe('log recovery', () => {
-  it('backs up and truncates a corrupt tail above the recovery point, marking the log as damaged', async () => {
+  it('backs up and truncates a corrupt tail above the checkpoint end, marking the log as damaged', async () => {
     const { world, log } = await logWithFiveRecords();
     log.append([batch({ baseOffset: 5, payload: 300 }), batch({ baseOffset: 6, payload: 300 })]);
     await world.settle();

@@ -65,7 +65,7 @@ describe('an unreadable disk sector', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('does not make crash recovery truncate the log if it is below the recovery point', async () => {
+  it('does not make crash recovery truncate the log if it is below the checkpoint end', async () => {
     const world = await logWithBadSector('08.log');
     world.log().append([batch({ baseOffset: 10, payload: 100 })]);
     await world.settle();
@@ -127,7 +127,7 @@ describe('an unreadable disk sector', () => {
     expect(world.fatal).toBeUndefined();
   });
 
-  it('makes recovery back up the readable data and mark the log as damaged if above the recovery point', async () => {
+  it('makes recovery back up the readable data and mark the log as damaged if above the checkpoint end', async () => {
     const world = new LogWorld();
     await world.start();
     await world.appendSingly(await world.create(), 4, 6000);
