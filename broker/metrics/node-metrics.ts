@@ -46,8 +46,8 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addPartitionGauges(registry, node);
   registry.gauge(
     'highwater_partitions_semi_sync_degraded',
-    'Partitions led by this node where acks=semi-sync is currently degraded to acks=leader.',
-    () => [...node.replicas()].filter((replica) => replica.isSemiSyncDegraded).length,
+    'Partitions led by this node where acks=semi-sync currently falls back to acks=leader.',
+    () => [...node.replicas()].filter((replica) => replica.isFallingBack).length,
   );
   addReplicationMetrics(registry, node);
   addDiskGauges(registry, node);

@@ -43,7 +43,7 @@ import {
   type ReadVerdict,
 } from './core/reading.ts';
 import { waitsToLead } from './core/roles.ts';
-import { isDegraded } from './core/semi-sync.ts';
+import { isFallingBack } from './core/semi-sync.ts';
 import type { PartitionState } from './core/state.ts';
 import { createPartition, step } from './core/state-machine.ts';
 import { decideRemoteRead, endOfEpochWithUploaded } from './core/uploaded-log.ts';
@@ -257,8 +257,8 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return hasCopiedBacklog(this.state);
   }
 
-  get isSemiSyncDegraded(): boolean {
-    return isDegraded(this.state);
+  get isFallingBack(): boolean {
+    return isFallingBack(this.state);
   }
 
   get inFlightBytes(): number {

@@ -60,7 +60,7 @@ export interface Partition {
   /** True on a leader whose committed ISR is smaller than `min.insync.replicas`. */
   readonly isUnderMinIsr: boolean;
   /** True on a leader that currently acknowledges `semi-sync` writes without its followers. */
-  readonly isSemiSyncDegraded: boolean;
+  readonly isFallingBack: boolean;
   /** Bytes sent to followers that they have not yet reported as received. */
   readonly inFlightBytes: number;
 

@@ -154,7 +154,7 @@ const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
   'isr-changed': 'The ISR or the semi-sync set has changed.',
   'semi-sync-degraded':
     'Too few replicas stored a write within the semi-sync timeout; treating acks=semi-sync as acks=leader.',
-  'semi-sync-recovered': 'Enough replicas have caught up; acks=semi-sync is no longer degraded.',
+  'semi-sync-recovered': 'Enough replicas have caught up; acks=semi-sync no longer falls back.',
   halted:
     'Stopped this replica: following the leader would truncate committed records, although there was no unclean election.',
 };

@@ -32,7 +32,7 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are out of sync or share a machine.
+   * - `degraded`: the cluster needs attention, because a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, or a coordinator cannot load.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */

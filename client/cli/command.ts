@@ -75,7 +75,7 @@ export const exitCodes = {
   usage: 2,
   /** No broker is reachable, or the broker cannot reach an active controller. */
   unreachable: 3,
-  /** A check of logs or of a bucket found corruption, a lesson or benchmark failed, or the cluster is degraded. */
+  /** A check of logs or of a bucket found corruption, a lesson or benchmark failed, or the cluster needs attention. */
   checkFailed: 4,
   /** `cluster health` found partitions that reject reads or writes. */
   unavailable: 5,

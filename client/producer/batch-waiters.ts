@@ -99,7 +99,7 @@ export interface WrittenRange {
   /** The size of the ISR when the records were acknowledged. */
   readonly isrSize: number;
   /** True if `semi-sync` was requested, but the topic allowed falling back to `leader`. */
-  readonly isDegraded: boolean;
+  readonly isFallback: boolean;
   /** True if a retry found the records already written. They are in the log only once. */
   readonly isDuplicate: boolean;
 }
@@ -184,7 +184,7 @@ function toWrittenRange(batch: BatchReceipt, from: number, count: number): Writt
     leaderEpoch: response?.leaderEpoch ?? -1,
     storedBy: response?.storedBy ?? [],
     isrSize: response?.isrSize ?? 0,
-    isDegraded: response?.degraded ?? false,
+    isFallback: response?.degraded ?? false,
     isDuplicate: response?.duplicate ?? false,
   });
 }

@@ -12,7 +12,7 @@ export interface BulkSummary {
   /** The number of records acknowledged. */
   readonly written: number;
   /** How many of them requested `semi-sync`, but were acknowledged by the leader alone. */
-  readonly degraded: number;
+  readonly fallbacks: number;
 }
 
 interface BulkHost {
@@ -42,7 +42,7 @@ export class BulkWriter implements AsyncDisposable {
   readonly #acks: Acks;
   readonly #slice: TimeSlice;
   #written = 0;
-  #degraded = 0;
+  #fallbacks = 0;
   #failed = 0;
   #error: HighwaterError | undefined;
   /** True if any failed record may have been written, not only those of the first error. */
@@ -50,7 +50,7 @@ export class BulkWriter implements AsyncDisposable {
   readonly #group: GroupWaiter = {
     onWritten: (batch: BatchReceipt, _from: number, count: number) => {
       this.#written += count;
-      if (batch.response?.degraded === true) this.#degraded += count;
+      if (batch.response?.degraded === true) this.#fallbacks += count;
     },
     onFailed: (error: HighwaterError, count: number) => {
       this.#failed += count;
@@ -95,7 +95,7 @@ export class BulkWriter implements AsyncDisposable {
   async flush(): Promise<BulkSummary> {
     await this.#host.flush();
     if (this.#error !== undefined) throw this.#failure(this.#error);
-    return { written: this.#written, degraded: this.#degraded };
+    return { written: this.#written, fallbacks: this.#fallbacks };
   }
 
   /** Calls {@link flush}, for `await using`. */

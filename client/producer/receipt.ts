@@ -91,7 +91,7 @@ export class Receipt {
   }
 
   /** True if `semi-sync` was requested, but the topic allowed falling back to `leader`. */
-  get isDegraded(): boolean {
+  get isFallback(): boolean {
     return this.#batch.response?.degraded ?? false;
   }
 
@@ -148,7 +148,7 @@ export class Receipt {
       acks: this.acks,
       storedBy: this.storedBy,
       isrSize: this.isrSize,
-      isDegraded: this.isDegraded,
+      isFallback: this.isFallback,
       isDuplicate: this.isDuplicate,
     };
   }

@@ -8,7 +8,7 @@ export const clusterGoals: readonly string[] = [
   'ack leader',
   'ack none',
   'ack semi-sync',
-  'semi-sync degraded ack',
+  'semi-sync fallback ack',
   'retry deduplicated',
   'send OUT_OF_ORDER_SEQUENCE maybe-written',
   // Elections and leadership transfers.

@@ -136,8 +136,8 @@ async function attemptSemiSync(
   signal.removeEventListener('abort', onAbort);
   if (result === undefined) throw HighwaterError.from(signal.reason);
   if (result.kind === 'acknowledged') {
-    const { storedBy, isrSize, isDegraded } = result.receipt;
-    return { reached: !isDegraded, storedBy: [...storedBy], isrSize };
+    const { storedBy, isrSize, isFallback } = result.receipt;
+    return { reached: !isFallback, storedBy: [...storedBy], isrSize };
   }
   checkLeadership(replica, request);
   if (result.code !== 'SEMI_SYNC_TIMEOUT' && result.code !== 'NOT_ENOUGH_REPLICAS_AFTER_APPEND')

@@ -116,7 +116,7 @@ function encodeResult(result: WriteResult): wire.PartitionOutcome {
     leaderEpoch: receipt.leaderEpoch,
     storedBy: [...receipt.storedBy],
     isrSize: receipt.isrSize,
-    degraded: receipt.isDegraded,
+    degraded: receipt.isFallback,
     duplicate: receipt.isDuplicate,
   };
   return { topicId, partition, outcome: { kind: 'receipt', value } };

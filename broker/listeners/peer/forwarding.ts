@@ -168,7 +168,7 @@ function decodeWriteResult({
     receipt: {
       ...receipt,
       endOffset: offset(lastOffset + 1),
-      isDegraded: degraded,
+      isFallback: degraded,
       isDuplicate: duplicate,
     },
   };

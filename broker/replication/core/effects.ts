@@ -97,7 +97,7 @@ export interface Receipt {
   readonly storedBy: readonly NodeId[];
   readonly isrSize: number;
   /** True if `semi-sync` was requested but the batch was acknowledged as for `leader`. */
-  readonly isDegraded: boolean;
+  readonly isFallback: boolean;
   /** True for a retry of a batch already in the log. The offsets are the original ones. */
   readonly isDuplicate: boolean;
 }

@@ -51,7 +51,7 @@ export function becomeLeader(
     semiSync: {
       acknowledgedEnd: epochStart,
       usedMs: 0,
-      degradedUntil: undefined,
+      fallbackUntil: undefined,
       firstExpired: undefined,
     },
     waiting: { leader: [], semiSync: [], all: [] },

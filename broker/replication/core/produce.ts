@@ -140,7 +140,7 @@ function awaitAcks(
     baseOffset,
     endOffset,
     deadlineMs,
-    degradeAtMs: Infinity,
+    fallbackAtMs: Infinity,
     isDuplicate,
   };
   if (mayAckAlone(state, acks) && endOffset > leader.soloAckEnd) leader.soloAckEnd = endOffset;
@@ -163,12 +163,12 @@ function mayAckAlone({ metadata }: PartitionState, acks: Acks): boolean {
   return acks === 'semi-sync' ? metadata?.settings.semiSyncOnTimeout === 'degrade' : acks !== 'all';
 }
 
-/** Applies the topic's semi-sync timeout, which either degrades or fails the request. */
+/** Applies the topic's semi-sync timeout, which either fails the request or lets it fall back. */
 function withSemiSyncTimeout(state: PartitionState, waiter: Waiter, nowMs: number): Waiter {
   const settings = state.metadata?.settings;
   if (settings === undefined) return waiter;
   const timeoutAtMs = nowMs + settings.semiSyncTimeoutMs;
-  if (settings.semiSyncOnTimeout === 'degrade') return { ...waiter, degradeAtMs: timeoutAtMs };
+  if (settings.semiSyncOnTimeout === 'degrade') return { ...waiter, fallbackAtMs: timeoutAtMs };
   return timeoutAtMs < waiter.deadlineMs ? { ...waiter, deadlineMs: timeoutAtMs } : waiter;
 }
 

@@ -73,7 +73,7 @@ export function nextSemiSyncChange(
     : 'settle';
 }
 
-/** Leaves degraded mode once k members have stored everything written before it began. */
+/** Ends the fallback once k members have stored everything written before it began. */
 export function maybeRecover(
   state: PartitionState,
   leader: Leader,
@@ -81,9 +81,9 @@ export function maybeRecover(
   effects: Effect[],
 ): void {
   const { semiSync } = leader;
-  const until = semiSync.degradedUntil;
+  const until = semiSync.fallbackUntil;
   if (until === undefined || (end < until && !isHeldWithoutSet(state, leader, until))) return;
-  semiSync.degradedUntil = undefined;
+  semiSync.fallbackUntil = undefined;
   effects.push({ kind: 'event', event: { event: 'semi-sync-recovered' } });
 }
 
@@ -135,8 +135,8 @@ function memberEnd(state: PartitionState, leader: Leader, node: NodeId): Offset 
 }
 
 /** True while the leader acknowledges semi-sync writes on its own. */
-export function isDegraded({ role, metadata }: PartitionState): boolean {
+export function isFallingBack({ role, metadata }: PartitionState): boolean {
   const settings = metadata?.settings;
   if (settings?.semiSyncOnTimeout !== 'degrade' || settings.semiSyncReplicas === 0) return false;
-  return role.kind === 'leader' && role.semiSync.degradedUntil !== undefined;
+  return role.kind === 'leader' && role.semiSync.fallbackUntil !== undefined;
 }

@@ -202,10 +202,10 @@ interface SemiSyncState {
   acknowledgedEnd: Offset;
   /** The serving time of the last semi-sync request. */
   usedMs: number;
-  /** Defined in degraded mode, which ends when k members have stored up to this offset. */
-  degradedUntil: Offset | undefined;
+  /** Defined during a fallback, which ends when k members have stored up to this offset. */
+  fallbackUntil: Offset | undefined;
   /**
-   * The first request that timed out before it could degrade, until k replicas have its batch. Each
+   * The first request that timed out before it could fall back, until k replicas have its batch. Each
    * retry restarts the semi-sync timeout, so one longer than the request timeout would otherwise
    * never fire.
    */
@@ -218,8 +218,8 @@ export interface Waiter {
   readonly baseOffset: Offset;
   readonly endOffset: Offset;
   readonly deadlineMs: number;
-  /** When it may be acknowledged as for acks=leader. Infinity if the topic does not degrade. */
-  readonly degradeAtMs: number;
+  /** When it may be acknowledged as for acks=leader. Infinity if the topic allows no fallback. */
+  readonly fallbackAtMs: number;
   /** The batch was in the log before this request. */
   readonly isDuplicate: boolean;
 }

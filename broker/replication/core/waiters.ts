@@ -28,7 +28,7 @@ export function completeWaiters(state: PartitionState, leader: Leader, effects: 
   if (waiting.leader.length > 0) {
     acknowledgeBelow(state, waiting.leader, state.log.stored, effects);
   }
-  if (waiting.semiSync.length > 0 || semiSync.degradedUntil !== undefined) {
+  if (waiting.semiSync.length > 0 || semiSync.fallbackUntil !== undefined) {
     completeSemiSync(state, leader, effects);
   }
   if (waiting.all.length > 0) acknowledgeBelow(state, waiting.all, state.watermark, effects);
@@ -37,7 +37,7 @@ export function completeWaiters(state: PartitionState, leader: Leader, effects: 
 export function acknowledge(
   state: PartitionState,
   waiter: Pick<Waiter, 'token' | 'baseOffset' | 'endOffset' | 'isDuplicate'>,
-  isDegraded: boolean,
+  isFallback: boolean,
   effects: Effect[],
 ): void {
   const { token, baseOffset, endOffset, isDuplicate } = waiter;
@@ -51,17 +51,17 @@ export function acknowledge(
     leaderEpoch: epochAt(history, baseOffset) ?? history[0]?.epoch ?? leader.epoch,
     storedBy: storedBy(state, leader, endOffset),
     isrSize: leader.committed.isr.length,
-    isDegraded,
+    isFallback,
     isDuplicate,
   };
   effects.push({ kind: 'reply', token, result: { kind: 'acknowledged', receipt } });
 }
 
-/** Fails requests that have timed out, or degrades them if the topic allows it. */
+/** Fails requests that have timed out, or lets them fall back if the topic allows it. */
 export function expireWaiters(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { waiting, nowMs } = leader;
   trackFirstExpired(state, leader);
-  degradeOverdue(state, leader, effects);
+  fallBackIfOverdue(state, leader, effects);
   expireQueue(waiting.leader, nowMs, 'ACK_TIMEOUT', effects);
   expireQueue(waiting.semiSync, nowMs, 'SEMI_SYNC_TIMEOUT', effects);
   expireQueue(waiting.all, nowMs, 'ACK_TIMEOUT', effects);
@@ -85,8 +85,8 @@ function completeSemiSync(state: PartitionState, leader: Leader, effects: Effect
   // Only records that were actually acknowledged constrain the semi-sync set.
   if (acknowledgedEnd > semiSync.acknowledgedEnd) semiSync.acknowledgedEnd = acknowledgedEnd;
   maybeRecover(state, leader, end, effects);
-  if (semiSync.degradedUntil === undefined || !state.isLeaseHeld) return;
-  acknowledgeDegraded(state, leader, effects);
+  if (semiSync.fallbackUntil === undefined || !state.isLeaseHeld) return;
+  acknowledgeFallback(state, leader, effects);
 }
 
 /** Acknowledges the head of a queue; returns the greatest end acknowledged, or 0. */
@@ -108,11 +108,11 @@ function acknowledgeBelow(
   return reached;
 }
 
-function acknowledgeDegraded(state: PartitionState, leader: Leader, effects: Effect[]): void {
+function acknowledgeFallback(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const queue = leader.waiting.semiSync;
   let count = 0;
   for (const waiter of queue) {
-    if (waiter.endOffset > state.log.stored || waiter.degradeAtMs === Infinity) break;
+    if (waiter.endOffset > state.log.stored || waiter.fallbackAtMs === Infinity) break;
     acknowledge(state, waiter, true, effects);
     count++;
   }
@@ -125,26 +125,27 @@ function trackFirstExpired(state: PartitionState, leader: Leader): void {
   const end = semiSync.firstExpired?.endOffset;
   if (end !== undefined && storedBy(state, leader, end).length < wanted) return;
   semiSync.firstExpired = waiting.semiSync.find(
-    ({ deadlineMs, degradeAtMs }) => deadlineMs <= nowMs && degradeAtMs < Infinity,
+    ({ deadlineMs, fallbackAtMs }) => deadlineMs <= nowMs && fallbackAtMs < Infinity,
   );
 }
 
-/** The first overdue request enters degraded mode, which lasts until k members have caught up. */
-function degradeOverdue(state: PartitionState, leader: Leader, effects: Effect[]): void {
+/** The first overdue request starts the fallback, which lasts until k members have caught up. */
+function fallBackIfOverdue(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { semiSync, waiting, nowMs } = leader;
   if (!state.isLeaseHeld) return;
-  const isOverdue = (semiSync.firstExpired?.degradeAtMs ?? Infinity) <= nowMs;
+  const isOverdue = (semiSync.firstExpired?.fallbackAtMs ?? Infinity) <= nowMs;
   const isLate = waiting.semiSync.some(
-    ({ degradeAtMs, endOffset }) =>
-      (isOverdue ? degradeAtMs < Infinity : degradeAtMs <= nowMs) && endOffset <= state.log.stored,
+    ({ fallbackAtMs, endOffset }) =>
+      (isOverdue ? fallbackAtMs < Infinity : fallbackAtMs <= nowMs) &&
+      endOffset <= state.log.stored,
   );
   if (!isLate) return;
-  if (semiSync.degradedUntil === undefined) {
-    semiSync.degradedUntil = state.log.end;
+  if (semiSync.fallbackUntil === undefined) {
+    semiSync.fallbackUntil = state.log.end;
     const holders = storedBy(state, leader, state.log.stored);
     effects.push({ kind: 'event', event: { event: 'semi-sync-degraded', storedBy: holders } });
   }
-  acknowledgeDegraded(state, leader, effects);
+  acknowledgeFallback(state, leader, effects);
 }
 
 function expireQueue(queue: Waiter[], nowMs: number, code: ErrorCode, effects: Effect[]): void {

@@ -270,7 +270,7 @@ export const commands: readonly LazyCommand[] = [
   {
     name: 'cluster health',
     summary:
-      'Check the cluster. Exits 0 if healthy, 3 if unknown, 4 if degraded, 5 if unavailable.',
+      'Check the cluster. Exits 0 if healthy, 3 if unknown, 4 if it needs attention, 5 if unavailable.',
     load: async () =>
       (await import('../../../client/cli/commands/cluster-health.ts')).clusterHealthCommand,
   },

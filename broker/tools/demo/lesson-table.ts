@@ -63,9 +63,10 @@ export const lessons: readonly LazyLesson[] = [
   {
     name: 'semi-sync-degrade',
     title: 'Semi-sync without followers',
-    summary: 'A topic can let semi-sync degrade to acks=leader; every affected receipt reports it.',
+    summary:
+      'A topic can let semi-sync fall back to acks=leader; every affected receipt reports it.',
     choices: [{ name: 'timeout-ms', label: 'Semi-sync timeout (ms)', values: ['500', '2000'] }],
-    load: async () => (await import('./lessons/semi-sync-degrade.ts')).semiSyncDegradeLesson,
+    load: async () => (await import('./lessons/semi-sync-degrade.ts')).semiSyncFallbackLesson,
   },
   {
     name: 'rolling',

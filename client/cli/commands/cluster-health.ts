@@ -17,11 +17,11 @@ import { pollIntervalMs } from '../progress.ts';
 
 type Verdict = Pick<ClusterHealth, 'status' | 'problems' | 'notes' | 'backup'>;
 
-const exitCodeByStatus = {
-  healthy: exitCodes.ok,
-  unknown: exitCodes.unreachable,
-  degraded: exitCodes.checkFailed,
-  unavailable: exitCodes.unavailable,
+const outcomes = {
+  healthy: { exitCode: exitCodes.ok, headline: 'The cluster is healthy.' },
+  unknown: { exitCode: exitCodes.unreachable, headline: 'The health of the cluster is unknown.' },
+  degraded: { exitCode: exitCodes.checkFailed, headline: 'The cluster needs attention.' },
+  unavailable: { exitCode: exitCodes.unavailable, headline: 'The cluster is unavailable.' },
 };
 
 export const clusterHealthCommand: Command = {
@@ -67,9 +67,7 @@ function createReporter(context: CommandContext): Reporter {
   let previous = '';
   return ({ status, problems, notes, backup }) => {
     const isFinal = !isWatching && (status === 'healthy' || clock.now() >= deadlineMs);
-    const headline =
-      status === 'unknown' ? 'The health of the cluster is unknown.' : `The cluster is ${status}.`;
-    const text = [headline, ...problems, ...notes].join('\n  ');
+    const text = [outcomes[status].headline, ...problems, ...notes].join('\n  ');
     // An age that grows is no news.
     const news = text.replace(/ is \d+ \w+ old/, '');
     if (news === previous && !isFinal) return undefined;
@@ -82,7 +80,7 @@ function createReporter(context: CommandContext): Reporter {
     else if (output.isJson)
       output.value({ time, status, problems, notes, ...(backup && { recoveryPointAgeMs: ageMs }) });
     else output.print(`${isWatching ? `${time}  ` : ''}${text}${age}`);
-    return isFinal ? exitCodeByStatus[status] : undefined;
+    return isFinal ? outcomes[status].exitCode : undefined;
   };
 }
 

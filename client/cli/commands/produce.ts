@@ -115,19 +115,19 @@ export const produceCommand: Command = {
         );
         return exitCodes.interrupted;
       }
-      const { written, degraded } = await writer.flush();
+      const { written, fallbacks } = await writer.flush();
       // Empty input never looks up the topic, but a mistyped name should still fail.
       if (written === 0) await client.admin.describeTopic(topic, { signal: context.signal });
       const outcome = acks === 'none' ? `sent to ${topic}, unacknowledged` : `written to ${topic}`;
-      if (context.output.isJson) context.output.value({ topic, written, degraded });
-      else context.output.note(`${plural(written, 'record')} ${outcome}${degradedNote(degraded)}`);
+      if (context.output.isJson) context.output.value({ topic, written, degraded: fallbacks });
+      else context.output.note(`${plural(written, 'record')} ${outcome}${fallbackNote(fallbacks)}`);
       return context.signal.aborted ? exitCodes.interrupted : exitCodes.ok;
     }),
 };
 
 /** Points out semi-sync writes that fell back to a leader-only acknowledgement. */
-function degradedNote(degraded: number): string {
-  return degraded === 0 ? '' : `, ${degraded} of them acknowledged by the leader alone`;
+function fallbackNote(count: number): string {
+  return count === 0 ? '' : `, ${count} of them acknowledged by the leader alone`;
 }
 
 /** Helps the user resume after a failure. Lines after a failed record may have been written. */

@@ -13,7 +13,7 @@ describe('BulkWriter', () => {
     const hw = await cluster.connect();
     const writer = hw.producer().writer();
     for (let n = 0; n < 1_000; n++) await writer.write({ topic: 'orders', value: String(n) });
-    expect(await cluster.run(writer.flush())).toEqual({ written: 1_000, degraded: 0 });
+    expect(await cluster.run(writer.flush())).toEqual({ written: 1_000, fallbacks: 0 });
     topic.partitions[0]?.produceErrors.push('INVALID_TIMESTAMP');
     await writer.write({ topic: 'orders', value: 'refused' });
     const error = await cluster.run(rejection(writer.flush()));

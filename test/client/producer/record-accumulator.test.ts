@@ -355,7 +355,7 @@ describe('a producer after max.message.bytes is lowered', () => {
         else void writer.write(record);
       }
     });
-    expect(await cluster.run(writer.flush())).toEqual({ written: 16, degraded: 0 });
+    expect(await cluster.run(writer.flush())).toEqual({ written: 16, fallbacks: 0 });
     expect(await cluster.run(Promise.all(sends))).toEqual([2n, 7n, 12n, 17n]);
   });
 

@@ -231,7 +231,7 @@ describe('Producer.sendBatch', () => {
     void producer.send(record);
     const { ranges } = await cluster.run(producer.sendBatch([record, record]));
     expect(topic.partitions[0]?.batches).toHaveLength(1);
-    expect(ranges).toMatchObject([{ baseOffset: 1n, count: 2, storedBy: [1], isDegraded: false }]);
+    expect(ranges).toMatchObject([{ baseOffset: 1n, count: 2, storedBy: [1], isFallback: false }]);
   });
 
   it.each([

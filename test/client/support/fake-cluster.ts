@@ -521,7 +521,7 @@ class FakeBroker {
               leaderEpoch: epoch,
               storedBy: [this.id],
               isrSize: 3,
-              degraded: partition.isDegraded,
+              degraded: partition.isFallback,
               duplicate: isDuplicate,
             },
           });

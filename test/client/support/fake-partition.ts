@@ -32,7 +32,7 @@ export class FakePartition {
   /** While set, writes are stored and not acknowledged. */
   isAckHeld = false;
   /** While set, receipts say that the leader alone has acknowledged. */
-  isDegraded = false;
+  isFallback = false;
   /** The log start offset. */
   start: Offset = offset(0);
   /** Per-replica overrides of `start`. */

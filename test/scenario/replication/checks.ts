@@ -25,7 +25,7 @@ export function onAck(
     throw new Violation(`S25 ack of ${id} without a lease`);
   }
   keepToken(world, { id, at, epoch: receipt.leaderEpoch });
-  if (receipt.isDegraded || acks === 'none' || acks === 'leader') return;
+  if (receipt.isFallback || acks === 'none' || acks === 'leader') return;
   const { role } = broker.core;
   if (role.kind !== 'leader') throw new Violation('S14 ack by a node that does not lead');
   const holders = world.brokers.filter(

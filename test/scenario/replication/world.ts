@@ -194,7 +194,7 @@ function run(world: World, broker: TestBroker, effect: Effect, payload?: TestRec
         throw new Violation('a request was completed twice');
       request.response = result.kind === 'failed' ? `${result.code} ${result.outcome}` : 'acked';
       if (result.kind === 'failed') return;
-      if (result.receipt.isDegraded) request.response = 'acked degraded';
+      if (result.receipt.isFallback) request.response = 'acked fallback';
       return onAck(world, broker, request, result.receipt);
     }
     case 'open-response':

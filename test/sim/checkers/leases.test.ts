@@ -5,14 +5,14 @@ import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { World } from '../world.ts';
 import { LeaseChecker, type ProduceTarget } from './leases.ts';
 
-function acknowledged(isDegraded = false): ProduceResult {
+function acknowledged(isFallback = false): ProduceResult {
   const receipt = {
     baseOffset: offset(0),
     endOffset: offset(1),
     leaderEpoch: leaderEpoch(1),
     storedBy: [],
     isrSize: 1,
-    isDegraded,
+    isFallback,
     isDuplicate: false,
   };
   return { kind: 'acknowledged', receipt };
@@ -50,8 +50,8 @@ describe('simulation check of leader leases', () => {
     ['none', false],
     ['leader', false],
     ['semi-sync', true],
-  ])('fails on acks=%s (degraded: %s) after the lease has expired', async (acks, isDegraded) => {
-    result = acknowledged(isDegraded);
+  ])('fails on acks=%s (fallback: %s) after the lease has expired', async (acks, isFallback) => {
+    result = acknowledged(isFallback);
     nowMs = 99;
     await produce(acks);
     nowMs = 100;

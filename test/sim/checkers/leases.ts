@@ -1,6 +1,6 @@
 /**
- * Checks that a broker with an expired lease acknowledges nothing at `none`, `leader` or degraded
- * `semi-sync` (S25, rule 6.7). This applies from the moment of expiry on the broker's clock, even
+ * Checks that a broker with an expired lease acknowledges nothing at `none`, at `leader` or as a
+ * fallback (S25, rule 6.7). This applies from the moment of expiry on the broker's clock, even
  * to requests queued during a pause (rule B3.14). The checker wraps `produce` to see every result.
  */
 import type { ProduceResult } from '../../../broker/replication/core/effects.ts';
@@ -49,7 +49,7 @@ export class LeaseChecker {
       if (result.code === 'LEASE_LOST') this.#world.reach('write without a lease rejected');
       return;
     }
-    const needsLease = acks === 'none' || acks === 'leader' || result.receipt.isDegraded;
+    const needsLease = acks === 'none' || acks === 'leader' || result.receipt.isFallback;
     const expiredForMs = broker.now() - broker.leaseUntil();
     if (!needsLease || expiredForMs < 0) return;
     this.#world.fail(

@@ -159,7 +159,7 @@ describe('a recovery point', () => {
       { 'backup-interval-ms': '300' },
     ));
 
-  it('that is overdue degrades the cluster, even if only compacted topics wait', () =>
+  it('that is overdue shows in health, even if only compacted topics wait', () =>
     BackupScene.play(async (scene) => {
       await scene.create({ accounts: compacted });
       await scene.admin.backups.create();

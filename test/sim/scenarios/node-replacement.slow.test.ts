@@ -133,7 +133,7 @@ describe('cluster replace', () => {
 });
 
 describe('brokers that are rescheduled onto one machine', () => {
-  it('keep serving, and degrade the health until cluster spread separates their replicas', async () => {
+  it('keep serving, and show in health until cluster spread separates their replicas', async () => {
     const { cluster, runCli, restart } = await clusterWith([both, 'broker', 'broker'], [2, 3]);
     for (const id of [2, 3]) await restart(id, 'kill', { machine: 'shared' });
     const { out } = await runCli(clusterHealthCommand, '--wait --wait-timeout 3000');

@@ -1,6 +1,6 @@
 /**
- * Shows the two `semi.sync.on.timeout` policies. A write either fails or degrades to `acks=leader`.
- * Degraded writes are flagged in their receipts, and semi-sync resumes when the followers return.
+ * Shows the two `semi.sync.on.timeout` policies. A write either fails or falls back to `acks=leader`.
+ * A fallback is flagged in the receipt, and semi-sync resumes when the followers return.
  */
 
 import type { Acks } from '../../../../client/index.ts';
@@ -12,13 +12,13 @@ import { formatMs, formatNodes } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
 
 const strict = { topic: 'strict', partition: 0 } as const;
-const degradedGauge = 'highwater_partitions_semi_sync_degraded';
+const fallbackGauge = 'highwater_partitions_semi_sync_degraded';
 const recovery = 'semi-sync-recovered';
 const acks = 'semi-sync' satisfies Acks;
 
-export const semiSyncDegradeLesson: Lesson = {
+export const semiSyncFallbackLesson: Lesson = {
   takeaway:
-    'Degrading trades durability for availability. Every degraded write is flagged in its receipt, so the application always knows which guarantee it got.',
+    'Falling back trades durability for availability. Every write that falls back is flagged in its receipt, so the application always knows which guarantee it got.',
   async play(stage) {
     const { story, choices } = stage;
     const timeoutMs = Number(choices['timeout-ms']);
@@ -36,60 +36,60 @@ export const semiSyncDegradeLesson: Lesson = {
     await waitForLeader(client, strict, 3);
     const [probes, strictProbes] = [new Probes(cluster), new Probes(cluster)];
     const send = () => probes.send(client, target, { acks });
-    const sendUntilNotDegraded = () =>
+    const sendUntilReplicated = () =>
       until(
         send,
-        ({ receipt }) => receipt?.isDegraded === false,
-        'a semi-sync write that is not degraded',
+        ({ receipt }) => receipt?.isFallback === false,
+        'a semi-sync write that does not fall back',
       );
     cluster.recorder.focus({
-      'orders/0': 'degrades on a timeout',
+      'orders/0': 'falls back on a timeout',
       'strict/0': 'fails on a timeout',
     });
 
     story.chapter(
-      'Two topics have three replicas. On a timeout, "orders" degrades and "strict" fails (the default).',
+      'Two topics have three replicas. On a timeout, "orders" falls back and "strict" fails (the default).',
     );
     // The first write also waits for the controller to commit the semi-sync set.
-    await sendUntilNotDegraded();
+    await sendUntilReplicated();
     const normal = await send();
     await strictProbes.send(client, strict, { acks });
     story.step(`A write at acks=semi-sync ${describe(normal)}.`);
 
     story.chapter('The leader loses both followers.');
     faults.blockReplication(leader.id, followers);
-    const degraded = await send();
-    story.observe(`A write to "orders" ${describe(degraded)}.`);
-    const gauge = await leader.metric(degradedGauge);
+    const fallback = await send();
+    story.observe(`A write to "orders" ${describe(fallback)}.`);
+    const gauge = await leader.metric(fallbackGauge);
     const next = await send();
     story.step(`The next write does not wait for the timeout. It ${describe(next)}.`);
     const failed = await strictProbes.send(client, strict, { acks, timeoutMs: timeoutMs + 700 });
     story.observe(`A write to "strict" ${describe(failed)}.`);
     story.explain(
-      'The failed write to "strict" may still be stored, and its error says so. MySQL’s semi-sync also degrades on a timeout, but without notifying clients. Here every receipt is flagged, the node logs an event, and a gauge rises.',
+      'The failed write to "strict" may still be stored, and its error says so. MySQL’s semi-sync also falls back on a timeout, but without notifying clients. Here every receipt is flagged, the node logs an event, and a gauge rises.',
     );
 
     story.chapter('The followers return.');
     faults.healNetwork();
     await waitForLeader(client, target, 3);
-    const recovered = await sendUntilNotDegraded();
+    const recovered = await sendUntilReplicated();
     story.step(`A write to "orders" ${describe(recovered)}.`);
-    await checkClaims(stage, leader, { normal, degraded, next, failed, recovered }, gauge);
+    await checkClaims(stage, leader, { normal, fallback, next, failed, recovered }, gauge);
   },
 };
 
 function describe({ phrase, receipt, latencyMs }: ProbeResult): string {
   if (receipt === undefined) return phrase;
-  const flag = receipt.isDegraded ? ', and flagged as degraded' : '';
+  const flag = receipt.isFallback ? ', and flagged as a fallback' : '';
   return `is acknowledged after ${formatMs(latencyMs)}, stored by ${formatNodes(receipt.storedBy)}${flag}`;
 }
 
-type Results = Record<'normal' | 'degraded' | 'next' | 'failed' | 'recovered', ProbeResult>;
+type Results = Record<'normal' | 'fallback' | 'next' | 'failed' | 'recovered', ProbeResult>;
 
 async function checkClaims(
   { claims, recording, choices }: Stage,
   leader: ProcessNode,
-  { normal, degraded, next, failed, recovered }: Results,
+  { normal, fallback, next, failed, recovered }: Results,
   gauge: number | undefined,
 ): Promise<void> {
   // The receipt may arrive before the log line does.
@@ -99,36 +99,36 @@ async function checkClaims(
     (text) => text.includes(recovery),
     'the leader to log that semi-sync has resumed',
   );
-  recording.figure('First degraded write', formatMs(degraded.latencyMs));
+  recording.figure('First fallback', formatMs(fallback.latencyMs));
   recording.figure('Next write', formatMs(next.latencyMs));
   recording.bars('Time until each write was acknowledged', 'ms', [
     { label: 'healthy', value: normal.latencyMs },
-    { label: 'first without followers', value: degraded.latencyMs },
+    { label: 'first without followers', value: fallback.latencyMs },
     { label: 'next without followers', value: next.latencyMs },
     { label: 'recovered', value: recovered.latencyMs },
   ]);
-  const gaugeAfter = await leader.metric(degradedGauge);
+  const gaugeAfter = await leader.metric(fallbackGauge);
   claims.equals(
-    'With healthy followers, the write was not degraded.',
-    normal.receipt?.isDegraded ?? true,
+    'With healthy followers, the write did not fall back.',
+    normal.receipt?.isFallback ?? true,
     false,
   );
   claims.equals(
-    'With the followers cut off, the write was degraded.',
-    degraded.receipt?.isDegraded ?? false,
+    'With the followers cut off, the write fell back.',
+    fallback.receipt?.isFallback ?? false,
     true,
   );
-  claims.equals('Only the leader stored the degraded write.', degraded.receipt?.storedBy ?? [], [
+  claims.equals('Only the leader stored that write.', fallback.receipt?.storedBy ?? [], [
     leader.id,
   ]);
   claims.atLeast(
-    'The leader waited {} ms before degrading.',
-    degraded.latencyMs,
+    'The leader waited {} ms before falling back.',
+    fallback.latencyMs,
     Number(choices['timeout-ms']) - 50,
   );
-  claims.equals('The next write is degraded too.', next.receipt?.isDegraded ?? false, true);
+  claims.equals('The next write falls back too.', next.receipt?.isFallback ?? false, true);
   claims.equals(
-    `The gauge ${degradedGauge} was 1 during the fault and 0 after it.`,
+    `The gauge ${fallbackGauge} was 1 during the fault and 0 after it.`,
     [gauge ?? -1, gaugeAfter ?? -1],
     [1, 0],
   );
@@ -143,7 +143,7 @@ async function checkClaims(
     2,
   );
   claims.equals(
-    'The leader logged the degradation and the recovery.',
+    'The leader logged the fallback and the recovery.',
     [events.includes('semi-sync-degraded'), events.includes(recovery)],
     [true, true],
   );

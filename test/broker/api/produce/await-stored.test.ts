@@ -69,9 +69,9 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
     await expect(world.run(reply)).rejects.toMatchObject({ code: 'SEMI_SYNC_DISABLED' });
   });
 
-  it('reports the acks level as not reached only at the timeout when semi-sync is degraded', async () => {
-    const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
-    const { world, driver } = await startLeader(degrades);
+  it('reports the acks level as not reached only at the timeout when semi-sync falls back', async () => {
+    const fallsBack = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
+    const { world, driver } = await startLeader(fallsBack);
     const reply = awaitStored(driver, request, world.clock, waiter());
     const untilMs = world.clock.now() + request.timeoutMs;
     await world.settle(200);
@@ -81,8 +81,8 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   });
 
   it('does not time out other semi-sync writes early when given an offset beyond the log end', async () => {
-    const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
-    const { world, driver } = await startLeader(degrades);
+    const fallsBack = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
+    const { world, driver } = await startLeader(fallsBack);
     const tick = () => driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
     const beyond = { ...request, endOffset: offset(1_000_000), timeoutMs: 10 };
     const reply = awaitStored(driver, beyond, world.clock, waiter());
@@ -99,8 +99,8 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   });
 
   it('does not start the semi-sync timeout of records that are written later', async () => {
-    const degrades = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
-    const { world, driver, produce } = await startLeader(degrades);
+    const fallsBack = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
+    const { world, driver, produce } = await startLeader(fallsBack);
     const early = { ...request, endOffset: offset(2), timeoutMs: 60_000 };
     void awaitStored(driver, early, world.clock, waiter());
     await world.settle(200);

@@ -192,7 +192,7 @@ export function replies(effects: readonly Effect[]): string[] {
     if (effect.kind !== 'reply') return [];
     const { token, result } = effect;
     if (result.kind === 'failed') return [`${token} ${result.code} ${result.outcome}`];
-    return [`${token} acked${result.receipt.isDegraded ? ' degraded' : ''}`];
+    return [`${token} acked${result.receipt.isFallback ? ' fallback' : ''}`];
   });
 }
 

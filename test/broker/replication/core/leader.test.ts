@@ -131,13 +131,13 @@ describe('leader acknowledgements', () => {
     expect(replies(tick(state, 30_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
   });
 
-  it('marks acks=semi-sync writes as degraded from the timeout until followers catch up', () => {
+  it('marks acks=semi-sync writes as fallbacks from the timeout until followers catch up', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, { semiSyncOnTimeout: 'degrade' });
     produce(state, { token: 1, acks: 'semi-sync' });
     stored(state, 1);
-    expect(replies(tick(state, 1_000, 0))).toEqual(['1 acked degraded']);
+    expect(replies(tick(state, 1_000, 0))).toEqual(['1 acked fallback']);
     produce(state, { token: 2, acks: 'semi-sync' });
-    expect(replies(stored(state, 2))).toEqual(['2 acked degraded']);
+    expect(replies(stored(state, 2))).toEqual(['2 acked fallback']);
     report(state, 2, 2);
     produce(state, { token: 3, acks: 'semi-sync' });
     expect(replies(stored(state, 3))).toEqual([]);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Effect } from '../../../../broker/replication/core/effects.ts';
-import { isDegraded } from '../../../../broker/replication/core/semi-sync.ts';
+import { isFallingBack } from '../../../../broker/replication/core/semi-sync.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { partitionEpoch } from '../../../../proto/model/offset.ts';
 import {
@@ -240,7 +240,7 @@ describe('the semi-sync set (replicas that an election must consult)', () => {
   });
 });
 
-describe('degrading acks=semi-sync to acks=leader', () => {
+describe('falling back from acks=semi-sync to acks=leader', () => {
   const sets = { semiSyncMembers: nodes(1, 2, 3) };
 
   function waiting() {
@@ -249,14 +249,14 @@ describe('degrading acks=semi-sync to acks=leader', () => {
     return state;
   }
 
-  it('degrades at the timeout and acknowledges every write that the leader has stored', () => {
+  it('falls back at the timeout and acknowledges every write that the leader has stored', () => {
     const state = waiting();
     produce(state, { token: 2, acks: 'semi-sync', nowMs: 500 });
     produce(state, { token: 3, acks: 'semi-sync', nowMs: 600 });
     stored(state, 2);
     expect(replies(tick(state, 999))).toEqual([]);
-    expect(replies(tick(state, 1_000, 1))).toEqual(['1 acked degraded', '2 acked degraded']);
-    expect(replies(stored(state, 3))).toEqual(['3 acked degraded']);
+    expect(replies(tick(state, 1_000, 1))).toEqual(['1 acked fallback', '2 acked fallback']);
+    expect(replies(stored(state, 3))).toEqual(['3 acked fallback']);
   });
 
   /** One request that timed out after 600 ms, followed by another with the same timeout. */
@@ -270,36 +270,36 @@ describe('degrading acks=semi-sync to acks=leader', () => {
     return state;
   }
 
-  it('degrades on time even if each request times out sooner', () => {
+  it('falls back on time even if each request times out sooner', () => {
     const state = afterRequestTimeout();
     expect(replies(tick(state, 999))).toEqual([]);
-    expect(replies(tick(state, 1_000, 1))).toEqual(['2 acked degraded']);
+    expect(replies(tick(state, 1_000, 1))).toEqual(['2 acked fallback']);
   });
 
-  it('does not degrade early for a timed-out write that has been replicated since', () => {
+  it('does not fall back early for a timed-out write that has been replicated since', () => {
     const state = afterRequestTimeout();
     report(state, 2, 1);
     expect(replies(tick(state, 1_000))).toEqual([]);
   });
 
-  it('does not degrade because of a slow disk on the leader', () => {
+  it('does not fall back because of a slow disk on the leader', () => {
     expect(tick(waiting(), 1_000)).toEqual([]);
   });
 
-  it('does not degrade after the broker lease has expired', () => {
+  it('does not fall back after the broker lease has expired', () => {
     const state = waiting();
     stored(state, 1);
     applyInput(state, { kind: 'lease', isHeld: false });
     expect(tick(state, 1_000)).toEqual([]);
   });
 
-  it('never degrades a write that arrives after the topic was configured to fail on timeout', () => {
+  it('never falls back for a write that arrives after the topic was configured to fail on timeout', () => {
     const state = waiting();
     stored(state, 1);
     tick(state, 1_000);
-    expect(isDegraded(state)).toBe(true);
+    expect(isFallingBack(state)).toBe(true);
     applyInput(state, committed(1, sets));
-    expect(isDegraded(state)).toBe(false);
+    expect(isFallingBack(state)).toBe(false);
     produce(state, { token: 2, acks: 'semi-sync', nowMs: 1_000 });
     expect(replies(stored(state, 2))).toEqual([]);
   });
@@ -323,12 +323,12 @@ describe('degrading acks=semi-sync to acks=leader', () => {
     expect(replies(stored(state, 2))).toEqual([]);
   });
 
-  it('stays degraded until the controller commits the semi-sync set, even if followers have caught up', () => {
+  it('keeps falling back until the controller commits the semi-sync set, even if followers have caught up', () => {
     const state = leader({}, { semiSyncOnTimeout: 'degrade' });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
     tick(state, 1_000);
     report(state, 2, 1);
-    expect(isDegraded(state)).toBe(true);
+    expect(isFallingBack(state)).toBe(true);
   });
 });

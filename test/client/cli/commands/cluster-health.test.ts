@@ -28,9 +28,9 @@ describe('highwater cluster health', () => {
     );
     expect(await health()).toMatchObject({ code: 5 });
     await run(admin.deleteTopic('single'));
-    const degraded = await health('--wait --wait-timeout 1');
-    expect(degraded.code).toBe(4);
-    expect(degraded.out).toContain('1 partition is under-replicated.\n  Broker 3 is fenced.');
+    const unhealthy = await health('--wait --wait-timeout 1');
+    expect(unhealthy.code).toBe(4);
+    expect(unhealthy.out).toContain('1 partition is under-replicated.\n  Broker 3 is fenced.');
 
     cluster.node(2)?.kill();
     for (const command of [clusterHealthCommand, clusterVotersCommand, clusterDescribeCommand]) {

@@ -55,7 +55,7 @@ describe('highwater produce', () => {
 
   it('reports how many semi-sync writes only the leader acknowledged', async () => {
     for (const partition of cluster.createTopic('thin', 2).partitions.slice(1))
-      partition.isDegraded = true;
+      partition.isFallback = true;
     const lines = [0, 1, 1].map((partition) => `{"value":"a","partition":${partition}}\n`).join('');
     const { err } = await runSimulated(
       cluster,

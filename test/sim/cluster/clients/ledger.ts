@@ -59,18 +59,18 @@ export class Ledger {
     this.records.set(record.value, record);
   }
 
-  acknowledge(record: SentRecord, offset: number, isDegraded: boolean): void {
+  acknowledge(record: SentRecord, offset: number, isFallback: boolean): void {
     record.outcome = 'acknowledged';
     this.acknowledged++;
     if (record.acks === 'none') return;
     record.offset = offset;
-    if (record.acks === 'leader' || isDegraded) return;
+    if (record.acks === 'leader' || isFallback) return;
     this.guaranteed.push(record);
     this.#onGuaranteed(record.partitionKey, offset, record.acks, record.epoch ?? 0);
   }
 
   /**
-   * Requires `acks=leader` and degraded writes to survive too, for runs with only planned leader
+   * Requires `acks=leader` and fallback writes to survive too, for runs with only planned leader
    * changes.
    */
   guaranteeAllLevels(): void {

@@ -152,11 +152,11 @@ export class SimWriter {
       if (receipt === undefined) throw new HighwaterError('CLOSED', 'no producer');
       record.topicId = receipt.topicId;
       record.epoch = receipt.leaderEpoch;
-      this.#ledger.acknowledge(record, Number(receipt.offset), receipt.isDegraded);
+      this.#ledger.acknowledge(record, Number(receipt.offset), receipt.isFallback);
       world.note(`ack ${value.split(' ', 1)[0]} ${acks} ${record.partitionKey} ${receipt.offset}`);
       world.reach(`ack ${acks}`);
       if (receipt.isDuplicate) world.reach('retry deduplicated');
-      if (receipt.isDegraded) world.reach('semi-sync degraded ack');
+      if (receipt.isFallback) world.reach('semi-sync fallback ack');
     } catch (caught) {
       const { code, outcome } = HighwaterError.from(caught);
       record.outcome = outcome === 'not-written' ? 'not-written' : 'maybe-written';
