@@ -232,8 +232,9 @@ export class Client implements AsyncDisposable {
   }
 
   /**
-   * Produces a record at each tick of a cron expression. Call it in every instance of the application:
-   * each tick is produced once. It resolves when this instance is active or standing by.
+   * Produces a record at each occurrence of a cron expression. Call it in every instance of the
+   * application: each occurrence is produced once. It resolves when this instance is active or
+   * standing by.
    *
    * @example
    * await hw.schedule('digest', { cron: '0 7 * * *', timeZone: 'Europe/Berlin', topic: 'emails', value: 'digest' });

@@ -1,12 +1,12 @@
 /** Parses cron expressions with `croner`, which is loaded on first use to keep the client's import fast. */
 import { formatValue, invalidRequest } from '../validation.ts';
-import type { NextTick } from './core/ticks.ts';
+import type { NextTime } from './core/occurrences.ts';
 
 const expected =
   'expected five fields (minute, hour, day of month, month, day of week) such as "30 2 * * MON-FRI", six with seconds first, or @hourly, @daily, @weekly, @monthly or @yearly';
 
-/** Throws INVALID_REQUEST unless the expression has a tick after `nowMs`. */
-export async function parseCron(cron: string, timeZone: string, nowMs: number): Promise<NextTick> {
+/** Throws INVALID_REQUEST unless the expression has an occurrence after `nowMs`. */
+export async function parseCron(cron: string, timeZone: string, nowMs: number): Promise<NextTime> {
   if (!isTimeZone(timeZone))
     throw invalidRequest(
       `timeZone ${formatValue(timeZone)}: expected an IANA name such as "Europe/Berlin" or "UTC"`,
@@ -18,7 +18,7 @@ export async function parseCron(cron: string, timeZone: string, nowMs: number): 
   const { Cron } = await import('croner');
   try {
     const times = new Cron(cron.trim(), { timezone: timeZone, fixedTimeRule: 'no-wildcard' });
-    const next: NextTick = (afterMs) => times.nextRun(new Date(afterMs))?.getTime() ?? Infinity;
+    const next: NextTime = (afterMs) => times.nextRun(new Date(afterMs))?.getTime() ?? Infinity;
     if (next(nowMs) < Infinity) return next;
   } catch (caught) {
     throw invalid(`${expected} (${String(caught).replace(/^.*CronPattern: /, '')})`);

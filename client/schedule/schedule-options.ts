@@ -9,7 +9,7 @@ import {
   toMs,
   validateOptions,
 } from '../validation.ts';
-import type { NextTick } from './core/ticks.ts';
+import type { NextTime } from './core/occurrences.ts';
 import { parseCron } from './cron.ts';
 
 /** Options for {@link Client.schedule}: the record to produce, and when. */
@@ -22,7 +22,7 @@ export type ScheduleOptions<T extends string | Topic = string> = RecordFor<T> & 
    */
   readonly timeZone?: string;
   /**
-   * Missed ticks are produced late, unless they are older than this. The latest one always is.
+   * Missed occurrences are produced late, unless they are older than this. The latest one always is.
    * @defaultValue one hour
    */
   readonly catchUpMs?: Duration;
@@ -42,7 +42,7 @@ export interface ScheduleSettings {
   readonly name: string;
   /** The name of the schedule's lock, and its transactional ID. */
   readonly id: string;
-  readonly next: NextTick;
+  readonly next: NextTime;
   readonly record: ProducerRecord;
   readonly catchUpMs: number;
   readonly ttlMs: number;

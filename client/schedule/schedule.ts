@@ -1,4 +1,4 @@
-/** One instance of a schedule: it waits for the lock, produces ticks while it has it, and starts over after an error. */
+/** One instance of a schedule: it waits for the lock, produces while it has it, and starts over after an error. */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
@@ -12,7 +12,7 @@ import { isDenial } from '../errors.ts';
 import type { Lock } from '../lock/lock.ts';
 import type { LockManager } from '../lock/lock-manager.ts';
 import type { ScheduleSettings } from './schedule-options.ts';
-import { TickWriter } from './tick-writer.ts';
+import { ScheduleWriter } from './schedule-writer.ts';
 
 const closeTimeoutMs = 5_000;
 /** A sleeping holder notices a lost lock or a jump of the wall clock within this time. */
@@ -31,7 +31,7 @@ export class Schedule implements AsyncDisposable {
   readonly #stop = new AbortController();
   readonly #backoff = new Backoff({ minMs: 100, maxMs: 10_000 });
   readonly #closeDeadline: CloseDeadline;
-  #writer: TickWriter | undefined;
+  #writer: ScheduleWriter | undefined;
   #running = Promise.resolve();
   #closing: Promise<void> | undefined;
 
@@ -50,13 +50,13 @@ export class Schedule implements AsyncDisposable {
     this.#closeDeadline = new CloseDeadline(context.runtime.clock, closeTimeoutMs);
   }
 
-  /** Whether this instance is the one that produces the ticks. */
+  /** Whether this instance is the one that produces the occurrences. */
   get isActive(): boolean {
     return this.#writer?.isHeld === true;
   }
 
   /** The next time that matches this instance's expression. */
-  get nextTick(): Date {
+  get nextOccurrence(): Date {
     return new Date(this.#settings.next(this.#context.runtime.clock.wall()));
   }
 
@@ -81,7 +81,7 @@ export class Schedule implements AsyncDisposable {
     this.#running = this.#run();
   }
 
-  /** Stops this instance, after up to five seconds for a tick that it is writing. Another one takes over at once. */
+  /** Stops this instance, after up to five seconds for an occurrence that it is writing. Another one takes over at once. */
   close(options: CloseOptions = {}): Promise<void> {
     this.#closeDeadline.limit(options);
     this.#closing ??= this.#close();
@@ -137,15 +137,15 @@ export class Schedule implements AsyncDisposable {
     }
   }
 
-  async #takeOver(lock: Lock): Promise<TickWriter> {
-    const writer = new TickWriter(this.#context, this.#settings, lock);
+  async #takeOver(lock: Lock): Promise<ScheduleWriter> {
+    const writer = new ScheduleWriter(this.#context, this.#settings, lock);
     this.#writer = writer;
     await writer.takeOver(this.#stop.signal);
     this.#context.log.info('This instance now runs a schedule', { schedule: this.name });
     return writer;
   }
 
-  async #produce(writer: TickWriter): Promise<void> {
+  async #produce(writer: ScheduleWriter): Promise<void> {
     const { clock } = this.#context.runtime;
     while (writer.isHeld) {
       if (await writer.produceDue()) this.#backoff.reset();
@@ -165,7 +165,7 @@ export class Schedule implements AsyncDisposable {
     const fields = { schedule: this.name, err };
     if (err.code === 'LOCK_LOST' || err.code === 'PRODUCER_FENCED')
       return log.info('Another instance has taken over a schedule', fields);
-    const message = `Schedule "${this.name}" cannot produce its ticks, and keeps trying: ${describeCause(err)}`;
+    const message = `Schedule "${this.name}" cannot produce its records, and keeps trying: ${describeCause(err)}`;
     log.warnPeriodically('HIGHWATER_SCHEDULE_FAILING', message, fields);
   }
 }

@@ -19,10 +19,10 @@ await hw.schedule('report', everySecond);
 
 let firstMs: number | undefined;
 for await (const job of hw.queue('reporting')) {
-  const tickMs = Date.parse(String(job.header('highwater.schedule.time')));
-  firstMs ??= tickMs;
-  console.log(`${job.text()} at +${(tickMs - firstMs) / 1_000} s`);
+  const timeMs = Date.parse(String(job.header('highwater.schedule.time')));
+  firstMs ??= timeMs;
+  console.log(`${job.text()} at +${(timeMs - firstMs) / 1_000} s`);
   await job.ack();
-  if (tickMs === firstMs) await active.close();
-  if (tickMs >= firstMs + 2_000) break;
+  if (timeMs === firstMs) await active.close();
+  if (timeMs >= firstMs + 2_000) break;
 }

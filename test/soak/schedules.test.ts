@@ -5,9 +5,9 @@ import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
-import { auditTicks, everySecond } from '../support/schedule-ticks.ts';
+import { auditSchedule, everySecond } from '../support/schedule-audit.ts';
 
-it('produces each tick of a schedule once while its three instances are killed and paused', async () => {
+it('produces each occurrence of a schedule once while its three instances are killed and paused', async () => {
   const cluster = await ProcessCluster.start({ nodes: 3 });
   onTestFinished(() => cluster.stop());
   await using hw = await connect({ brokers: cluster.brokers, logger: false });
@@ -22,21 +22,21 @@ it('produces each tick of a schedule once while its three instances are killed a
     return child;
   };
   const instances = [start(), start(), start()];
-  const awaitTicks = () => {
+  const awaitOccurrences = () => {
     const wantedMs = Date.now() + 1_000;
     return until(
-      () => auditTicks(hw),
-      (ticks) => (ticks.at(-1) ?? 0) >= wantedMs,
-      'further ticks',
+      () => auditSchedule(hw),
+      (occurrences) => (occurrences.at(-1) ?? 0) >= wantedMs,
+      'further occurrences',
       60_000,
     );
   };
 
   for (let round = 0; round < 8; round++) {
-    await awaitTicks();
+    await awaitOccurrences();
     const { holder } = await hw.locks.describe('beat.schedule');
     const active = instances.find(({ pid }) => String(pid) === holder?.clientId);
-    // Strikes between a tick's write and its commit, as nearly as another process can.
+    // Strikes between an occurrence's write and its commit, as nearly as another process can.
     for await (const _ of hw.reader({ topic, from: 'latest', isolation: 'uncommitted' })) {
       active?.kill(round % 2 === 0 ? 'SIGSTOP' : 'SIGKILL');
       break;
@@ -44,10 +44,10 @@ it('produces each tick of a schedule once while its three instances are killed a
     if (active !== undefined && round % 2 === 1) instances.push(start());
     if (round === 4)
       await cluster.node(await waitForLeader(hw, { topic, partition: 0 }, 3)).kill('SIGKILL');
-    await awaitTicks();
+    await awaitOccurrences();
     active?.kill('SIGCONT');
   }
-  expect((await awaitTicks()).length).toBeGreaterThan(16);
+  expect((await awaitOccurrences()).length).toBeGreaterThan(16);
   expect(instances.length).toBeGreaterThan(3);
   expect(instances.filter(({ exitCode }) => exitCode !== null)).toEqual([]);
 }, 400_000);

@@ -1,6 +1,6 @@
 /** One instance of a schedule, which runs until it is killed. Its client ID is its process ID. */
 import { connect } from '../../client/index.ts';
-import { everySecond } from './schedule-ticks.ts';
+import { everySecond } from './schedule-audit.ts';
 
 process.once('disconnect', () => process.exit());
 const hw = await connect({

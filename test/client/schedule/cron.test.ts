@@ -22,12 +22,12 @@ describe('a cron expression', () => {
       '10-30T23:30',
       ['10-31T00:00', '10-31T01:00'],
     ],
-  ])('%s when daylight saving changes', async (_, cron, from, ticks) => {
+  ])('%s when daylight saving changes', async (_, cron, from, occurrences) => {
     let atMs = Date.parse(`2027-${from}Z`);
     const next = await parseCron(cron, 'Europe/Berlin', atMs);
-    for (const tick of ticks) {
+    for (const occurrence of occurrences) {
       atMs = next(atMs);
-      expect(new Date(atMs)).toEqual(new Date(`2027-${tick}Z`));
+      expect(new Date(atMs)).toEqual(new Date(`2027-${occurrence}Z`));
     }
   });
 

@@ -5,7 +5,7 @@ import { password, startLoginNode } from '../../broker/security/login/login-node
 import { simulateScheduleFaults } from '../../sim/scenarios/schedule-faults.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 import { acl } from '../../support/acls.ts';
-import { auditTicks, everySecond } from '../../support/schedule-ticks.ts';
+import { auditSchedule, everySecond } from '../../support/schedule-audit.ts';
 import { readAll } from '../support/records.ts';
 
 async function start() {
@@ -23,14 +23,14 @@ async function start() {
   const hw = await run(
     openClient(cluster.clientRuntime('app'), { brokers: cluster.addresses, logger }),
   );
-  for (const name of ['ticks', 'other']) await run(hw.admin.createTopic({ name, partitions: 1 }));
+  for (const name of ['jobs', 'other']) await run(hw.admin.createTopic({ name, partitions: 1 }));
   const read = (topic: string) => run(readAll(hw, { topic, from: 'earliest', follow: false }));
   return { time, cluster, hw, run, read, warnings };
 }
 
 describe('a schedule', () => {
   it.for([1, 2, 3])(
-    'produces each tick once through kills and pauses, with seed %d',
+    'produces each occurrence once through kills and pauses, with seed %d',
     { tags: 'slow' },
     (seed) => simulateScheduleFaults(seed),
   );
@@ -44,31 +44,31 @@ describe('a schedule', () => {
       hw.schedule('typed', { cron: everySecond.cron, topic, value: { n: 1 }, headers: { a: 'b' } }),
     );
     await time.advance(3_000);
-    expect(await read('ticks')).toEqual([]);
+    expect(await read('jobs')).toEqual([]);
     await run(hw.schedule('beat', everySecond));
     await time.advance(100);
-    expect((await run(auditTicks(hw))).length).toBeGreaterThanOrEqual(3);
+    expect((await run(auditSchedule(hw))).length).toBeGreaterThanOrEqual(3);
     const [record] = await read('other');
     expect([record?.json(), String(record?.header('a')), warnings]).toEqual([{ n: 1 }, 'b', []]);
   });
 
-  it('warns while its ticks are refused, and of those that it then skips', {
+  it('warns while its occurrences are refused, and of those that it then skips', {
     tags: 'slow',
   }, async () => {
     const { time, hw, run, read, warnings } = await start();
-    await run(hw.admin.alterTopic('ticks', { 'max.message.bytes': 70 }));
+    await run(hw.admin.alterTopic('jobs', { 'max.message.bytes': 70 }));
     await run(hw.schedule('beat', { ...everySecond, catchUpMs: 0 }));
     await time.advance(3_000);
-    await run(hw.admin.alterTopic('ticks', { 'max.message.bytes': 7_000 }));
+    await run(hw.admin.alterTopic('jobs', { 'max.message.bytes': 7_000 }));
     await time.advance(4_000);
     expect(warnings).toEqual([
       expect.stringMatching(/"beat" cannot produce.*RECORD_TOO_LARGE/),
       expect.stringContaining('"beat" skipped from'),
     ]);
-    expect(await read('ticks')).not.toEqual([]);
+    expect(await read('jobs')).not.toEqual([]);
   });
 
-  it('misses no tick in a long outage, and closes in time during one', {
+  it('misses no occurrence in a long outage, and closes in time during one', {
     tags: 'slow',
   }, async () => {
     const { time, cluster, hw, run } = await start();
@@ -77,7 +77,7 @@ describe('a schedule', () => {
     await time.advance(40_000);
     cluster.node(1)?.start();
     await time.advance(20_000);
-    expect((await run(auditTicks(hw))).length).toBeGreaterThanOrEqual(59);
+    expect((await run(auditSchedule(hw))).length).toBeGreaterThanOrEqual(59);
     cluster.node(1)?.kill();
     await time.advance(1_500);
     await time.complete(schedule.close({ timeoutMs: 100 }), 200);
@@ -87,11 +87,11 @@ describe('a schedule', () => {
     const node = await startLoginNode();
     onTestFinished(() => node.stop());
     const { admin } = node.root;
-    await admin.createTopic({ name: 'ticks', partitions: 1 });
+    await admin.createTopic({ name: 'jobs', partitions: 1 });
     await admin.users.set('tenant', { password });
     await using hw = await node.connect({ user: 'tenant', password });
     for (const grant of [
-      'write topic ticks',
+      'write topic jobs',
       'create topic highwater.schedules',
       'write topic highwater.schedules',
       'write lock beat.schedule',
@@ -104,8 +104,10 @@ describe('a schedule', () => {
       await admin.acls.alter({ add: [acl(grant)] });
     }
     await hw.schedule('beat', everySecond);
-    const ticks = node.root.reader({ topic: 'ticks', from: 'earliest' })[Symbol.asyncIterator]();
-    expect((await ticks.next()).done).toBe(false);
+    const occurrences = node.root
+      .reader({ topic: 'jobs', from: 'earliest' })
+      [Symbol.asyncIterator]();
+    expect((await occurrences.next()).done).toBe(false);
   });
 
   it('refuses wrong options with what is accepted', async () => {

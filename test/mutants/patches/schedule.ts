@@ -1,8 +1,8 @@
 /** Mutants of schedules. */
 import type { Mutant } from '../patch.ts';
 
-const writer = 'client/schedule/tick-writer.ts';
-const core = 'client/schedule/core/ticks.ts';
+const writer = 'client/schedule/schedule-writer.ts';
+const core = 'client/schedule/core/occurrences.ts';
 
 export const scheduleMutants: readonly Mutant[] = [
   {
@@ -12,9 +12,9 @@ export const scheduleMutants: readonly Mutant[] = [
     patches: [
       {
         file: writer,
-        find: 'const jobs = ticks.map((tickMs) => this.#jobAt(tickMs));',
+        find: 'const jobs = occurrences.map((timeMs) => this.#jobAt(timeMs));',
         replace:
-          'const jobs = []; for (const tickMs of ticks) await this.#producer.send(this.#jobAt(tickMs));',
+          'const jobs = []; for (const timeMs of occurrences) await this.#producer.send(this.#jobAt(timeMs));',
       },
     ],
   },
@@ -38,7 +38,7 @@ export const scheduleMutants: readonly Mutant[] = [
   {
     name: 'schedule/read-aborted-position',
     rule: 'S84',
-    breaks: 'A new holder believes the position of an aborted tick.',
+    breaks: 'A new holder believes the position of an aborted occurrence.',
     patches: [
       { file: writer, find: 'follow: false,', replace: "follow: false, isolation: 'uncommitted'," },
     ],
@@ -46,7 +46,7 @@ export const scheduleMutants: readonly Mutant[] = [
   {
     name: 'schedule/resume-from-now',
     rule: 'S84',
-    breaks: 'The ticks during a takeover are lost.',
+    breaks: 'The occurrences during a takeover are lost.',
     patches: [{ file: core, find: 'Math.min(nowMs, stored.nextMs - 1)', replace: 'nowMs' }],
   },
 ];

@@ -1,15 +1,15 @@
-/** Three instances of a schedule with different clocks. The active one keeps being killed or paused during a tick. */
+/** Three instances of a schedule with different clocks. The active one keeps being killed or paused during an occurrence. */
 import { ok } from 'node:assert';
 // Virtual time would run on while the client imports it.
 import 'croner';
 import { openClient } from '../../../client/client.ts';
 import { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import { auditTicks, everySecond } from '../../support/schedule-ticks.ts';
+import { auditSchedule, everySecond } from '../../support/schedule-audit.ts';
 import { connectClient, createCluster } from './setup.ts';
 
 const rounds = 8;
-/** About as long as a tick's transaction takes. */
-const tickMs = 14;
+/** About as long as an occurrence's transaction takes. */
+const commitMs = 14;
 
 export async function simulateScheduleFaults(seed: number): Promise<void> {
   const random = new SeededRandom(seed);
@@ -42,7 +42,7 @@ export async function simulateScheduleFaults(seed: number): Promise<void> {
     await time.runUntil(() => instances.some(({ schedule }) => schedule.isActive), 10_000);
     const active = instances.find(({ schedule }) => schedule.isActive);
     ok(active !== undefined, 'no instance has taken over');
-    await time.advance(1_000 - (active.clock.wall() % 1_000) + random.below(tickMs));
+    await time.advance(1_000 - (active.clock.wall() % 1_000) + random.below(commitMs));
     const fault = random.below(5);
     if (fault < 2) {
       active.clock.pause();
@@ -55,9 +55,9 @@ export async function simulateScheduleFaults(seed: number): Promise<void> {
     instances[instances.indexOf(active)] = await run(start());
   }
   await time.advance(3_000);
-  const ticks = await run(auditTicks(auditor));
+  const occurrences = await run(auditSchedule(auditor));
   ok(
-    ticks.length >= rounds && (ticks.at(-1) ?? 0) > time.clock.wall() - 3_500,
-    'S84 the ticks have stopped',
+    occurrences.length >= rounds && (occurrences.at(-1) ?? 0) > time.clock.wall() - 3_500,
+    'S84 the occurrences have stopped',
   );
 }

@@ -1,7 +1,7 @@
 /**
- * Writes a schedule's ticks during one grant of its lock. A tick and the position after it share a
- * transaction, so the stored position says exactly which ticks exist (S83). After any error the
- * position in memory is in doubt, and the writer must be closed.
+ * Writes a schedule's occurrences during one grant of its lock. An occurrence and the position
+ * after it share a transaction, so the stored position says exactly which occurrences exist (S83).
+ * After any error the position in memory is in doubt, and the writer must be closed.
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from '../context/client-context.ts';
@@ -9,13 +9,13 @@ import type { Lock } from '../lock/lock.ts';
 import { Producer } from '../producer/producer.ts';
 import { Reader } from '../reader/reader.ts';
 import { headerPairs, type ProducerRecord } from '../records/producer-record.ts';
-import { planTicks, resume, type SchedulePosition } from './core/ticks.ts';
+import { planDue, resume, type SchedulePosition } from './core/occurrences.ts';
 import type { ScheduleSettings } from './schedule-options.ts';
 
-/** If every instance dies during a tick, readers of its topic wait this long. */
+/** If every instance dies during an occurrence, readers of its topic wait this long. */
 const transactionTimeoutMs = 10_000;
 
-export class TickWriter {
+export class ScheduleWriter {
   readonly #context: ClientContext;
   readonly #settings: ScheduleSettings;
   readonly #lock: Lock;
@@ -38,7 +38,7 @@ export class TickWriter {
     return this.#lock.isHeld;
   }
 
-  /** When the next tick is due. */
+  /** When the next occurrence is due. */
   get nextMs(): number {
     return this.#position.nextMs;
   }
@@ -55,21 +55,21 @@ export class TickWriter {
     if (stored === undefined) await this.#readPosition(signal);
   }
 
-  /** Produces some of the ticks that are due, and returns whether there were any. */
+  /** Produces some of the occurrences that are due, and returns whether there were any. */
   async produceDue(): Promise<boolean> {
     const { name, next, catchUpMs } = this.#settings;
     const { nextMs } = this.#position;
-    const { ticks, position } = planTicks(this.#position, next, {
+    const { occurrences, position } = planDue(this.#position, next, {
       nowMs: this.#wallMs(),
       catchUpMs,
     });
-    const [firstMs] = ticks;
+    const [firstMs] = occurrences;
     if (firstMs === undefined) return false;
-    await this.#commit(ticks, position);
+    await this.#commit(occurrences, position);
     if (firstMs > nextMs)
       this.#context.log.warn(
-        'HIGHWATER_SCHEDULE_TICKS_SKIPPED',
-        `Schedule "${name}" skipped from ${formatTime(nextMs)} to ${formatTime(firstMs)}, because those ticks were more than catchUpMs (${catchUpMs}) late.`,
+        'HIGHWATER_SCHEDULE_SKIPPED',
+        `Schedule "${name}" skipped from ${formatTime(nextMs)} to ${formatTime(firstMs)}, because those occurrences were more than catchUpMs (${catchUpMs}) late.`,
         { schedule: name },
       );
     return true;
@@ -101,23 +101,23 @@ export class TickWriter {
     );
   }
 
-  async #commit(ticks: readonly number[], position: SchedulePosition): Promise<void> {
+  async #commit(occurrences: readonly number[], position: SchedulePosition): Promise<void> {
     const { name, stateTopic } = this.#settings;
     const state = { topic: stateTopic, partition: 0, key: name, value: JSON.stringify(position) };
-    const jobs = ticks.map((tickMs) => this.#jobAt(tickMs));
+    const jobs = occurrences.map((timeMs) => this.#jobAt(timeMs));
     await this.#producer.transaction((transaction) =>
       transaction.sendBatch([...jobs, state], { guard: this.#lock }),
     );
     this.#position = position;
   }
 
-  #jobAt(tickMs: number): ProducerRecord {
+  #jobAt(timeMs: number): ProducerRecord {
     const { name, record } = this.#settings;
     return {
       ...record,
       headers: [
         ['highwater.schedule.name', name],
-        ['highwater.schedule.time', formatTime(tickMs)],
+        ['highwater.schedule.time', formatTime(timeMs)],
         ...headerPairs(record.headers ?? []),
       ],
     };
