@@ -152,7 +152,7 @@ export class System {
         defaults: true,
         rate: 1000,
         seconds: killAtSecond + 2,
-        onTick() {
+        onSample() {
           if (++second === killAtSecond) void node.kill('SIGKILL');
         },
       });

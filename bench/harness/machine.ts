@@ -28,7 +28,7 @@ export async function readMachineFacts(
 }
 
 /** The unit of CPU times in /proc (USER_HZ). */
-const ticksPerSecond = 100;
+const jiffiesPerSecond = 100;
 const userField = 11;
 const systemField = 12;
 
@@ -37,12 +37,12 @@ export function cpuSecondsOf(pid: number): number {
   const line = readProc(`${pid}/stat`);
   // Skip the command name, which may itself contain spaces and parentheses.
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-  return (Number(fields[userField]) + Number(fields[systemField])) / ticksPerSecond;
+  return (Number(fields[userField]) + Number(fields[systemField])) / jiffiesPerSecond;
 }
 
 /** CPU seconds that a virtual machine has been ready to run while its host ran something else. */
 export function stolenCpuSeconds(): number {
-  return Number(/^cpu +(?:\d+ ){7}(\d+)/.exec(readProc('stat'))?.[1]) / ticksPerSecond;
+  return Number(/^cpu +(?:\d+ ){7}(\d+)/.exec(readProc('stat'))?.[1]) / jiffiesPerSecond;
 }
 
 /** The system calls with which a process has read or written files and sockets since its start. */

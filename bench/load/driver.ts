@@ -14,6 +14,7 @@ const graceSeconds = 180;
 
 /** A line of the driver's output. See `result` in `meter.go`. */
 export interface DriverResult extends Tally {
+  /** True for the sample of one second, which the driver's `-ticks` flag asks for. */
   readonly isTick?: boolean;
   readonly requests: number;
   readonly seconds: number;
@@ -44,7 +45,7 @@ export interface DriverOptions {
   /** Makes `consume` follow the topic until this aborts. */
   readonly followUntil?: AbortSignal;
   /** Receives the figures of every second. */
-  readonly onTick?: (tick: DriverResult) => void;
+  readonly onSample?: (sample: DriverResult) => void;
 }
 
 export interface DriverTopic {
@@ -58,13 +59,13 @@ export interface DriverTopic {
 export async function drive(
   command: 'create' | 'produce' | 'await' | 'deliver' | 'transact' | 'consume' | 'share' | 'delete',
   { protocol, ...topic }: DriverTopic,
-  { followUntil, onTick, ...options }: DriverOptions = {},
+  { followUntil, onSample, ...options }: DriverOptions = {},
 ): Promise<DriverResult> {
   const flags = {
     ...topic,
     ...options,
     follow: followUntil !== undefined,
-    ticks: onTick !== undefined,
+    ticks: onSample !== undefined,
   };
   const child = spawn(driverProgram, [
     protocol === 'nats' ? `nats-${command}` : command,
@@ -83,7 +84,7 @@ export async function drive(
   child.stderr.on('data', (chunk: Buffer) => errors.push(chunk));
   createInterface(child.stdout).on('line', (line) => {
     const result = JSON.parse(line) as DriverResult;
-    if (result.isTick === true) onTick?.(result);
+    if (result.isTick === true) onSample?.(result);
     else results.push(result);
   });
   await once(child, 'close');

@@ -93,7 +93,7 @@ class SustainedRun {
     const finished = new AbortController();
     const following = drive('consume', this.#topic, {
       followUntil: finished.signal,
-      onTick: (tick) => timeline.onConsumerTick(tick),
+      onSample: (sample) => timeline.onConsumerSample(sample),
     })
       .then((read) => checkTally(this.#written, read))
       .catch((error: unknown) => invalid(`the following consumer failed: ${String(error)}`));
@@ -114,9 +114,12 @@ class SustainedRun {
 
   /** Returns the average records per second. */
   async #measureFullLoad(): Promise<number> {
-    const { total, ticks } = await this.#produce('full load', this.#context.isQuick ? 120 : 600);
+    const { total, samples } = await this.#produce('full load', this.#context.isQuick ? 120 : 600);
     const minute = Math.ceil(60 * this.#context.scale);
-    const [first, last] = [throughput(ticks.slice(0, minute)), throughput(ticks.slice(-minute))];
+    const [first, last] = [
+      throughput(samples.slice(0, minute)),
+      throughput(samples.slice(-minute)),
+    ];
     Object.assign(this.#figures, {
       full_load_MB_per_s: total.megabytesPerSecond,
       full_load_max_gap_ms: total.maxGapMs,
@@ -153,20 +156,20 @@ class SustainedRun {
     phase: string,
     seconds: number,
     rate = 0,
-  ): Promise<{ total: DriverResult; ticks: DriverResult[] }> {
+  ): Promise<{ total: DriverResult; samples: DriverResult[] }> {
     this.#context.progress(phase);
-    const ticks: DriverResult[] = [];
+    const samples: DriverResult[] = [];
     const total = await drive('produce', this.#topic, {
       seconds: seconds * this.#context.scale,
       rate,
-      onTick: (tick) => {
-        ticks.push(tick);
-        this.#timeline.onProducerTick(tick);
+      onSample: (sample) => {
+        samples.push(sample);
+        this.#timeline.onProducerSample(sample);
       },
     });
     this.#written.records += total.records;
     this.#written.sum += total.sum;
-    return { total, ticks };
+    return { total, samples };
   }
 }
 

@@ -28,14 +28,14 @@ export class Timeline {
     return this.#nodes.reduce((sum, { pid }) => sum + diskReadMegabytes(pid), 0);
   }
 
-  onConsumerTick({ megabytesPerSecond }: DriverResult): void {
+  onConsumerSample({ megabytesPerSecond }: DriverResult): void {
     this.#consumeRate = megabytesPerSecond;
   }
 
   /** Takes a sample in the background. */
-  onProducerTick(tick: DriverResult): void {
+  onProducerSample(sample: DriverResult): void {
     this.#pending = this.#pending
-      .then(() => this.#sample(tick))
+      .then(() => this.#sample(sample))
       .catch((error: unknown) =>
         this.#context.invalid(`cannot sample the nodes: ${String(error)}`),
       );
@@ -47,14 +47,14 @@ export class Timeline {
     return Math.max(...(this.samples[series] ?? [Number.NaN]));
   }
 
-  async #sample(tick: DriverResult): Promise<void> {
+  async #sample(line: DriverResult): Promise<void> {
     const { diskRead } = this;
     const sample = {
       second: (performance.now() - this.#startedMs) / 1000,
-      produce_MB_per_s: tick.megabytesPerSecond,
+      produce_MB_per_s: line.megabytesPerSecond,
       consume_MB_per_s: this.#consumeRate,
-      disk_read_MB_per_s: (diskRead - this.#previousDiskRead) / tick.seconds,
-      p99_ms: tick.p99Ms,
+      disk_read_MB_per_s: (diskRead - this.#previousDiskRead) / line.seconds,
+      p99_ms: line.p99Ms,
       rss_MB: Math.max(...this.#nodes.map(({ pid }) => rssAnonMegabytes(pid))),
       disk_MB: Math.max(
         ...(await Promise.all(this.#nodes.map(({ data }) => diskMegabytes([data])))),

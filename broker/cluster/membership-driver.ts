@@ -1,5 +1,5 @@
 /**
- * Drives the membership state machine in `core/`: feeds it timer ticks and controller responses,
+ * Drives the membership state machine in `core/`: feeds it timer inputs and controller responses,
  * sends its registrations and heartbeats, and reports changes to a listener.
  */
 import type {
@@ -71,17 +71,17 @@ export interface MembershipListener {
 }
 
 /**
- * The minimum time between ticks, unless the heartbeat interval is shorter. Prevents a busy loop
- * when controllers respond at once but none of them is active.
+ * The minimum time between timer inputs, unless the heartbeat interval is shorter. Prevents a busy
+ * loop when controllers respond at once but none of them is active.
  */
-const minTickIntervalMs = 50;
+const minTimerMs = 50;
 const maxReportedFlushMs = 3_600_000;
 
 export class MembershipDriver {
   readonly #options: MembershipOptions;
   readonly #state: MembershipState;
   readonly #timer: DeadlineTimer;
-  #lastTickMs = Number.NEGATIVE_INFINITY;
+  #lastTimerMs = Number.NEGATIVE_INFINITY;
   #lastStepMs: number | undefined;
   #onMayStop: ((forcedBy?: ForcedStopReason) => void) | undefined;
   /** Resent unchanged until a controller accepts it. */
@@ -95,7 +95,7 @@ export class MembershipDriver {
     this.#options = options;
     const { links, sessionMs, heartbeatMs } = options;
     this.#state = initialMembership({ controllers: links.nodeIds, sessionMs, heartbeatMs });
-    this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
+    this.#timer = new DeadlineTimer(options.clock, () => this.#onTimer());
   }
 
   get activeController(): NodeId | undefined {
@@ -142,7 +142,7 @@ export class MembershipDriver {
 
   start(): void {
     this.#options.links.connectAll();
-    this.#tick();
+    this.#onTimer();
   }
 
   /** Picks up a changed controller list from the links. */
@@ -164,7 +164,7 @@ export class MembershipDriver {
   checkLease(): void {
     if (!this.#state.isLeaseHeld) return;
     const nowMs = this.#options.clock.now();
-    if (nowMs >= this.#state.leaseUntilMs) this.#step({ kind: 'tick', nowMs });
+    if (nowMs >= this.#state.leaseUntilMs) this.#step({ kind: 'timer', nowMs });
   }
 
   /** Records that the replicas have applied the metadata up to `revision`. */
@@ -174,7 +174,7 @@ export class MembershipDriver {
 
   heartbeatNow(): void {
     this.#state.nextHeartbeatMs = 0;
-    this.#step({ kind: 'tick', nowMs: this.#options.clock.now() });
+    this.#step({ kind: 'timer', nowMs: this.#options.clock.now() });
   }
 
   /** Requests a controlled shutdown. Resolves when leadership has moved, or after `graceMs`. */
@@ -195,17 +195,17 @@ export class MembershipDriver {
     this.#onMayStop?.();
   }
 
-  #tick(): void {
+  #onTimer(): void {
     const nowMs = this.#options.clock.now();
-    this.#lastTickMs = nowMs;
-    this.#step({ kind: 'tick', nowMs });
+    this.#lastTimerMs = nowMs;
+    this.#step({ kind: 'timer', nowMs });
   }
 
   #step(input: MembershipInput): void {
     if (this.#isClosed) return;
     this.#detectStall();
     for (const effect of stepMembership(this.#state, input)) this.#run(effect);
-    this.#scheduleTick();
+    this.#armTimer();
   }
 
   /**
@@ -223,15 +223,11 @@ export class MembershipDriver {
     logger.warn('node-stalled', message, { silentMs, sessionMs });
   }
 
-  #scheduleTick(): void {
+  #armTimer(): void {
     if (this.#isClosed) return;
     const state = this.#state;
-    const intervalMs = Math.min(
-      minTickIntervalMs,
-      state.heartbeatMs,
-      maxHeartbeatIntervalMs(state),
-    );
-    this.#timer.arm(Math.max(dueAt(state), this.#lastTickMs + intervalMs));
+    const intervalMs = Math.min(minTimerMs, state.heartbeatMs, maxHeartbeatIntervalMs(state));
+    this.#timer.arm(Math.max(dueAt(state), this.#lastTimerMs + intervalMs));
   }
 
   #run(effect: MembershipEffect): void {

@@ -46,13 +46,13 @@ export interface Viewer {
   maySeeEvent(event: EventRow): boolean;
 }
 
-const tickMs = 250;
-/** After an update with more rows than this, the next tick comes twice as late. */
+const intervalMs = 250;
+/** After an update with more rows than this, the next one comes twice as late. */
 const largeUpdateRows = 3_000;
-/** Each tick visits every replica, so large clusters tick less often. */
-const replicasPerTickMs = 6;
+/** Each update visits every replica, so large clusters update less often. */
+const replicasPerIntervalMs = 6;
 /** Browsers show a node as silent once its report is 1.5 s old. */
-const maxTickMs = 1_000;
+const maxIntervalMs = 1_000;
 /** Per browser: enough for a snapshot of a few thousand partitions plus a few deltas. */
 const maxUnsentBytes = 4 * 1024 * 1024;
 const stallTimeoutMs = 30_000;
@@ -60,7 +60,7 @@ const stallTimeoutMs = 30_000;
 export class LiveFeed {
   readonly #options: LiveFeedOptions;
   readonly #clients = new Map<FeedClient, Viewer>();
-  /** The ACLs at the last tick. Undefined while the metadata is stale, as it is during start-up. */
+  /** The ACLs at the last update. Undefined while the metadata is stale, as it is during start-up. */
   #acls: MetadataImage['acls'] | undefined;
   #rows = new ClusterRows();
   #timer: Timer | undefined;
@@ -88,7 +88,7 @@ export class LiveFeed {
     const { nodeId } = this.#options;
     const clusterId = this.#options.view().image.clusterId ?? '';
     client.send(encodeEvent({ kind: 'hello', node: nodeId, clusterId }));
-    if (!this.#isRunning) this.#tick();
+    if (!this.#isRunning) this.#onTimer();
     return () => {
       this.#clients.delete(client);
       if (this.#clients.size === 0) this.#stop();
@@ -109,7 +109,7 @@ export class LiveFeed {
   }
 
   /** Starts an update, which is abandoned if the feed stops meanwhile. */
-  #tick(): void {
+  #onTimer(): void {
     const rows = this.#rows;
     const { clock } = this.#options;
     const isActive = (): boolean => this.#rows === rows;
@@ -130,10 +130,10 @@ export class LiveFeed {
     const rows = delta.replicas.length + delta.partitions.length;
     const replicas = delta.nodes.reduce((sum, node) => sum + node.replicas, 0);
     const delayMs = Math.max(
-      rows > largeUpdateRows ? tickMs * 2 : tickMs,
-      Math.min(maxTickMs, Math.round(replicas / replicasPerTickMs)),
+      rows > largeUpdateRows ? intervalMs * 2 : intervalMs,
+      Math.min(maxIntervalMs, Math.round(replicas / replicasPerIntervalMs)),
     );
-    this.#timer = clock.after(delayMs, () => this.#tick());
+    this.#timer = clock.after(delayMs, () => this.#onTimer());
   }
 
   *#broadcast(sample: ClusterSample, delta: StateMessage): Steps {

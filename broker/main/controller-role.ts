@@ -107,7 +107,7 @@ export class ControllerRole {
       logger,
       sessionMs,
       degradation: options.degradation,
-      onActiveTick: () => this.#resignIfSlow(options),
+      onActiveTimer: () => this.#resignIfSlow(options),
       fenceBatchSize: runtime.partitionsAtOnce,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),

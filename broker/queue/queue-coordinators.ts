@@ -134,7 +134,7 @@ class QueueCoordinator extends Coordinator<ShareStore, QueueRecord> {
     return this.writeAndWait(decide(this.state));
   }
 
-  readonly tick = this.job('queue-cleanup', () => this.#removeOrphans());
+  readonly onTimer = this.job('queue-cleanup', () => this.#removeOrphans());
 
   /** Deletes the state of deleted queues and topics. */
   *#removeOrphans(): Steps {

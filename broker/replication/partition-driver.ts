@@ -31,7 +31,7 @@ import type { AppendProduced, Effect, PartitionEvent, ProduceResult } from './co
 import { hasCopiedBacklog } from './core/follower.ts';
 import type { Input, ProducerVerdict } from './core/inputs.ts';
 import { isFollowerBehindLogStart, joinWindowMs } from './core/joining.ts';
-import { needsTicks } from './core/leader.ts';
+import { needsTimer } from './core/leader.ts';
 import { isCoveredByLease } from './core/leadership-transfer.ts';
 import { isBelowMinIsr } from './core/produce.ts';
 import {
@@ -74,8 +74,8 @@ export interface ReplicaNode {
    * during a process stall never relies on an expired lease (rules 6.7, B3.14).
    */
   checkLease(): void;
-  /** Calls `replica.tick` periodically until it returns false. */
-  requestTicks(replica: PartitionDriver): void;
+  /** Calls `replica.onTimer` periodically until it returns false. */
+  requestTimer(replica: PartitionDriver): void;
   /** Reports that the replica is offline until it is reopened. */
   logFailed(replica: PartitionDriver, failure: LogFailure): void;
   /** Reports an error after which the node must stop. */
@@ -118,7 +118,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   #queuedInputs: Input[] | undefined;
   #isStepping = false;
   #roleSinceMs = 0;
-  #isTicking = false;
+  #hasTimer = false;
   readonly #requests = new SequenceMap<PendingRequest>();
   #listeners: Set<() => void> | undefined;
   #subscribers: readonly LogSubscriber[] = [];
@@ -473,11 +473,11 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
     return true;
   }
 
-  /** Returns whether further ticks are needed. */
-  tick(nowMs: number, ableToServeMs: number): boolean {
-    this.step({ kind: 'tick', nowMs, ableToServeMs });
-    this.#isTicking = needsTicks(this.state);
-    return this.#isTicking;
+  /** Returns whether the timer is still needed. */
+  onTimer(nowMs: number, ableToServeMs: number): boolean {
+    this.step({ kind: 'timer', nowMs, ableToServeMs });
+    this.#hasTimer = needsTimer(this.state);
+    return this.#hasTimer;
   }
 
   onStored(end: Offset, truncations: number): void {
@@ -525,16 +525,16 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   /**
-   * Handles needs that follow from the state rather than from effects: reconnects, repair, ticks.
+   * Handles needs that follow from the state rather than from effects: reconnects, repair, the timer.
    */
   #afterStep(): void {
     const { role } = this.state;
     if (role.kind === 'follower' && role.phase === 'closed')
       this.#node.streams.scheduleReopen(this, role.leader);
     if (role.kind === 'stopped' && role.reason === 'log-failed') this.#onUnhealthy(this);
-    if (this.#isTicking || !needsTicks(this.state)) return;
-    this.#isTicking = true;
-    this.#node.requestTicks(this);
+    if (this.#hasTimer || !needsTimer(this.state)) return;
+    this.#hasTimer = true;
+    this.#node.requestTimer(this);
   }
 
   #run(effect: Effect): void {

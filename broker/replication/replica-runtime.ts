@@ -1,7 +1,7 @@
 /**
  * The services that all replicas of a broker share: replication streams, the controller channel,
- * the tick timer and event logging. Only replicas that ask for ticks get them, so idle partitions
- * cost nothing.
+ * the periodic timer and event logging. Only replicas that ask for the timer get it, so idle
+ * partitions cost nothing.
  */
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -24,10 +24,10 @@ export interface ReplicaRuntimeOptions {
   onFailure(error: unknown): void;
 }
 
-const tickMs = 25;
-/** Ticking many replicas is slow. The next tick waits this multiple of the last one's duration. */
+const timerMs = 25;
+/** Visiting many replicas is slow. The next round waits this multiple of the last one's duration. */
 const pauseFactor = 4;
-const maxTickMs = 200;
+const maxTimerMs = 200;
 
 export class ReplicaRuntime implements ReplicaNode {
   readonly clock: Clock;
@@ -37,10 +37,10 @@ export class ReplicaRuntime implements ReplicaNode {
   readonly #options: ReplicaRuntimeOptions;
   /** Rate-limited because one incident can affect thousands of partitions. */
   readonly #eventLogger: RateLimitedLogger;
-  readonly #ticking = new Set<PartitionDriver>();
-  #lastTickMs = 0;
-  #waitMs = tickMs;
-  #isTicking = false;
+  readonly #timed = new Set<PartitionDriver>();
+  #lastTimerMs = 0;
+  #waitMs = timerMs;
+  #isTimerArmed = false;
 
   constructor(options: ReplicaRuntimeOptions) {
     this.#options = options;
@@ -97,35 +97,35 @@ export class ReplicaRuntime implements ReplicaNode {
     this.#options.onFailure(error);
   }
 
-  requestTicks(replica: PartitionDriver): void {
-    this.#ticking.add(replica);
-    if (this.#isTicking) return;
-    this.#isTicking = true;
-    this.#waitMs = tickMs;
-    this.#lastTickMs = this.clock.now();
-    this.#scheduleTick();
+  requestTimer(replica: PartitionDriver): void {
+    this.#timed.add(replica);
+    if (this.#isTimerArmed) return;
+    this.#isTimerArmed = true;
+    this.#waitMs = timerMs;
+    this.#lastTimerMs = this.clock.now();
+    this.#armTimer();
   }
 
   #logFields({ topicId, partition }: PartitionDriver): LogFields {
     return { topic: this.#options.topicName(topicId), topicId, partition };
   }
 
-  #scheduleTick(): void {
-    this.clock.after(this.#waitMs, () => this.#tick());
+  #armTimer(): void {
+    this.clock.after(this.#waitMs, () => this.#onTimer());
   }
 
-  #tick(): void {
+  #onTimer(): void {
     const nowMs = this.clock.now();
     // Cap the elapsed time, so that a stall of this process is not counted as lag (rule B3.6).
-    const ableToServeMs = Math.min(nowMs - this.#lastTickMs, 2 * this.#waitMs);
-    this.#lastTickMs = nowMs;
-    for (const replica of this.#ticking) {
-      if (!replica.tick(nowMs, ableToServeMs)) this.#ticking.delete(replica);
+    const ableToServeMs = Math.min(nowMs - this.#lastTimerMs, 2 * this.#waitMs);
+    this.#lastTimerMs = nowMs;
+    for (const replica of this.#timed) {
+      if (!replica.onTimer(nowMs, ableToServeMs)) this.#timed.delete(replica);
     }
     const pauseMs = pauseFactor * (this.clock.now() - nowMs);
-    this.#waitMs = Math.min(Math.max(tickMs, pauseMs), maxTickMs);
-    this.#isTicking = this.#ticking.size > 0;
-    if (this.#isTicking) this.#scheduleTick();
+    this.#waitMs = Math.min(Math.max(timerMs, pauseMs), maxTimerMs);
+    this.#isTimerArmed = this.#timed.size > 0;
+    if (this.#isTimerArmed) this.#armTimer();
   }
 }
 

@@ -27,7 +27,7 @@ export class OrphanCleaner {
     this.#nextListingMs = 0;
   }
 
-  tick(manifest: Manifest): void {
+  check(manifest: Manifest): void {
     const { clock, limits } = this.#context;
     const nowMs = clock.now();
     if (this.#pending !== undefined) {

@@ -77,7 +77,7 @@ export class TieredPartition implements RemoteTier {
   }
 
   /** Follows the replica's role, and starts any work that is due. */
-  tick(): void {
+  check(): void {
     const replica = this.#replica;
     const { clock, options } = this.#context;
     const epoch = replica.electedEpoch;
@@ -85,7 +85,7 @@ export class TieredPartition implements RemoteTier {
     if (replica.state.metadata?.leader !== undefined) this.#ledEpoch = replica.leadership?.epoch;
     if (epoch !== undefined) {
       this.#uploader ??= this.#createUploader(epoch, false);
-      return this.#uploader.tick();
+      return this.#uploader.check();
     }
     // A replica with a full disk no longer follows the leader's deletions, and must free space itself.
     const intervalMs = replica.isStopped ? maxManifestAgeMs : options.retentionCheckMs;
@@ -95,7 +95,7 @@ export class TieredPartition implements RemoteTier {
   /** Call when the role or the topic's settings may have changed. */
   onMetadata(): void {
     this.#uploader?.checkRetention();
-    this.tick();
+    this.check();
   }
 
   /** At shutdown: uploads what no successor will. Resolves to false if that has not succeeded in time. */

@@ -18,7 +18,7 @@ const MiB = 1024 * 1024;
 
 const defaultLimits = {
   /** How often each partition is checked for work. */
-  tickMs: 1_000,
+  checkMs: 1_000,
   /** The size at which an object is uploaded, unless the topic's segments are smaller. */
   objectBytes: 32 * MiB,
   /** Above this many objects, a manifest moves them to a page. */

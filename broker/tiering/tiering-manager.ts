@@ -14,12 +14,12 @@ import { TieringContext, type TieringCounts, type TieringOptions } from './tieri
 export class TieringManager implements RemoteTiers {
   readonly #context: TieringContext;
   readonly #partitions = new Map<PartitionDriver, TieredPartition>();
-  readonly #tickTimer: DeadlineTimer;
+  readonly #timer: DeadlineTimer;
   #isClosed = false;
 
   constructor(options: TieringOptions) {
     this.#context = new TieringContext(options);
-    this.#tickTimer = new DeadlineTimer(options.clock, () => void this.#tick());
+    this.#timer = new DeadlineTimer(options.clock, () => void this.#checkAll());
   }
 
   get counts(): TieringCounts {
@@ -65,18 +65,18 @@ export class TieringManager implements RemoteTiers {
 
   close(): void {
     this.#isClosed = true;
-    this.#tickTimer.cancel();
+    this.#timer.cancel();
     for (const replica of this.#partitions.keys()) this.remove(replica);
   }
 
-  async #tick(): Promise<void> {
+  async #checkAll(): Promise<void> {
     for await (const replica of inSlices([...this.#partitions.keys()], this.#context.clock))
-      this.#partitions.get(replica)?.tick();
+      this.#partitions.get(replica)?.check();
     if (this.#partitions.size > 0) this.#armTimer();
   }
 
   #armTimer(): void {
     const { clock, limits } = this.#context;
-    this.#tickTimer.arm(clock.now() + limits.tickMs);
+    this.#timer.arm(clock.now() + limits.checkMs);
   }
 }

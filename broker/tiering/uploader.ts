@@ -65,12 +65,12 @@ export class Uploader {
   #isRunning = false;
 
   constructor(context: TieringContext, options: UploaderOptions) {
-    const { tickMs } = context.limits;
+    const { checkMs } = context.limits;
     this.epoch = options.epoch;
     this.#context = context;
     this.#replica = options.replica;
     this.#options = options;
-    this.#backoff = new Backoff({ minMs: tickMs / 2, maxMs: 10 * tickMs });
+    this.#backoff = new Backoff({ minMs: checkMs / 2, maxMs: 10 * checkMs });
     this.#orphans = new OrphanCleaner(context, options.key);
   }
 
@@ -83,13 +83,13 @@ export class Uploader {
   }
 
   /** Starts any work that is due. */
-  tick(): void {
+  check(): void {
     const nowMs = this.#context.clock.now();
     this.#updateBacklog();
     const manifest = this.#stored?.manifest;
     // If an old manifest was put back, the unlisted objects hold the records of the gap.
     if (manifest !== undefined && !hasGap(manifest, this.#replica.localStartOffset))
-      this.#orphans.tick(manifest);
+      this.#orphans.check(manifest);
     if (!this.#isRunning && nowMs >= (this.#failure?.retryAtMs ?? nowMs)) void this.#run();
   }
 
@@ -101,7 +101,7 @@ export class Uploader {
   /** Resolves once the manifest starts at or above `before`, which must not exceed the LSO. */
   async deleteRecords(before: Offset, wait: WaitOptions): Promise<void> {
     this.#deleteBefore = Math.max(this.#deleteBefore, before);
-    this.tick();
+    this.check();
     const isDeleted = (): boolean => {
       this.#requireElected();
       return (this.#stored?.manifest.startOffset ?? 0) >= before;
@@ -123,7 +123,7 @@ export class Uploader {
     const isUploaded = (): boolean => {
       this.#requireElected();
       if ((this.#stored?.manifest.endOffset ?? -1) >= end) return true;
-      this.tick();
+      this.check();
       return false;
     };
     const pollMs = (elapsedMs: number): number => 5 + elapsedMs / 4;

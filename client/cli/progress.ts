@@ -107,11 +107,11 @@ export async function pollUntilZero(
 
 function checkPeriodically(context: CommandContext, check: () => void): Disposable {
   const clock = commandClock(context);
-  const tick = (): void => {
-    timer = clock.after(checkIntervalMs, tick);
+  const onTimer = (): void => {
+    timer = clock.after(checkIntervalMs, onTimer);
     check();
   };
-  let timer = clock.after(checkIntervalMs, tick);
+  let timer = clock.after(checkIntervalMs, onTimer);
   return { [Symbol.dispose]: () => timer.cancel() };
 }
 

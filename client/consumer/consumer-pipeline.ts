@@ -83,7 +83,7 @@ export class ConsumerPipeline {
   /** Joins the group. */
   start(): void {
     void this.membership.run();
-    this.#scheduleTick();
+    this.#armTimer();
   }
 
   /** True if handled records are committed automatically, as they always are during `run`. */
@@ -143,7 +143,7 @@ export class ConsumerPipeline {
    */
   beginClose(deadlineMs: number): void {
     this.#closingMs = deadlineMs - this.#context.runtime.clock.now();
-    this.#scheduleTick();
+    this.#armTimer();
   }
 
   close(): void {
@@ -273,19 +273,19 @@ export class ConsumerPipeline {
     }
   }
 
-  #scheduleTick(): void {
+  #armTimer(): void {
     const { autoCommitIntervalMs, slowHandlerMs } = this.settings;
     const commitMs = this.#closingMs === undefined ? autoCommitIntervalMs : this.#closingMs / 10;
     const everyMs = Math.max(10, Math.min(commitMs, slowHandlerMs / 2, 1_000));
     this.#timer?.cancel();
     this.#timer = this.#context.runtime.clock.after(everyMs, () => {
       if (this.#stop.signal.aborted) return;
-      this.#tick();
-      this.#scheduleTick();
+      this.#onTimer();
+      this.#armTimer();
     });
   }
 
-  #tick(): void {
+  #onTimer(): void {
     const nowMs = this.#context.runtime.clock.now();
     const { settings } = this;
     // There are no heartbeats to check the session during coordinator lookup, but a run continues.

@@ -19,7 +19,7 @@ import { runSliced } from '../../proto/runtime/sliced-work.ts';
 import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
 import type { ApplyEffect, Effect, PersistEffect, SendEffect } from './core/effects.ts';
 import { type DiskSlack, type Input, type InputBody, type VoterChange } from './core/inputs.ts';
-import { createMember, nextTickAt, step } from './core/raft.ts';
+import { createMember, nextTimerAt, step } from './core/raft.ts';
 import type { RaftState, RaftTiming } from './core/state.ts';
 import type { Voter, VoterId } from './core/voter.ts';
 import { QuorumEventLog } from './event-log.ts';
@@ -299,11 +299,11 @@ export class Quorum {
   }
 
   #armTimer(): void {
-    if (!this.#isStopped) this.#timer.arm(nextTickAt(this.#state));
+    if (!this.#isStopped) this.#timer.arm(nextTimerAt(this.#state));
   }
 
   #onTimer(): void {
-    if (nextTickAt(this.#state) <= this.#options.clock.now()) this.#enqueue({ kind: 'tick' });
+    if (nextTimerAt(this.#state) <= this.#options.clock.now()) this.#enqueue({ kind: 'timer' });
     else this.#armTimer();
   }
 

@@ -58,8 +58,8 @@ export interface ClusterMonitorOptions {
    * fenced.
    */
   readonly fenceBatchSize?: number | undefined;
-  /** Called on each tick of the active controller. */
-  readonly onActiveTick?: () => void;
+  /** Called periodically while this controller is active. */
+  readonly onActiveTimer?: () => void;
   /** Dials a broker whose connection broke. */
   readonly probe: (broker: BrokerImage) => Promise<ProbeResult>;
 }
@@ -67,15 +67,15 @@ export interface ClusterMonitorOptions {
 type PeerProcess = Pick<PeerIdentity, 'nodeId' | 'incarnationId'>;
 
 /**
- * The tick interval as a fraction of the session timeout. Broken connections do not wait for it.
+ * The timer interval as a fraction of the session timeout. Broken connections do not wait for it.
  */
-const tickFraction = 0.1;
-const maxTickMs = 200;
+const timerFraction = 0.1;
+const maxTimerMs = 200;
 
 export class ClusterMonitor implements MetadataWatcher {
   readonly maintenance: MaintenanceState;
   readonly #options: ClusterMonitorOptions;
-  readonly #tickMs: number;
+  readonly #timerMs: number;
   #image: MetadataImage;
   #sessionClockAdvancedAtMs: number;
   /** Prevents concurrent maintenance runs. */
@@ -87,9 +87,9 @@ export class ClusterMonitor implements MetadataWatcher {
     this.#options = options;
     this.#image = options.stateMachine.image;
     this.#sessionClockAdvancedAtMs = options.clock.now();
-    this.#timer = new DeadlineTimer(options.clock, () => this.#tick());
+    this.#timer = new DeadlineTimer(options.clock, () => this.#onTimer());
     const { sessionMs, fenceBatchSize = defaultMaintenanceOptions.fenceBatchSize } = options;
-    this.#tickMs = Math.min(maxTickMs, tickFraction * sessionMs);
+    this.#timerMs = Math.min(maxTimerMs, timerFraction * sessionMs);
     this.maintenance = createMaintenanceState({
       ...defaultMaintenanceOptions,
       sessionMs,
@@ -100,7 +100,7 @@ export class ClusterMonitor implements MetadataWatcher {
   }
 
   start(): void {
-    this.#scheduleTick();
+    this.#armTimer();
   }
 
   close(): void {
@@ -119,7 +119,7 @@ export class ClusterMonitor implements MetadataWatcher {
    */
   recordContact(nodeId: NodeId, brokerEpoch: BrokerEpoch, disk?: DiskReport): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
-    // Advance the session clock first, or the session would be renewed as of the last tick.
+    // Advance the session clock first, or the session would be renewed as of the last check.
     this.#advanceSessionClock();
     renewSession(this.maintenance.sessions, nodeId, brokerEpoch);
     if (disk === undefined) return;
@@ -140,7 +140,7 @@ export class ClusterMonitor implements MetadataWatcher {
     if (this.#isClosed) return;
     this.#advanceSessionClock();
     if (!isSilent) recordDisconnect(this.maintenance.sessions, nodeId, false);
-    this.#scheduleTick();
+    this.#armTimer();
     void this.#options.probe(broker).then((result) => this.#onProbeResult(broker, result));
   }
 
@@ -178,10 +178,10 @@ export class ClusterMonitor implements MetadataWatcher {
     if (this.#options.isActive()) this.#runMaintenance();
   }
 
-  #scheduleTick(): void {
+  #armTimer(): void {
     if (this.#isClosed) return;
     const expiresInMs = msUntilNextExpiry(this.maintenance.sessions, this.#image);
-    const waitMs = expiresInMs >= 0 ? Math.min(this.#tickMs, expiresInMs + 1) : this.#tickMs;
+    const waitMs = expiresInMs >= 0 ? Math.min(this.#timerMs, expiresInMs + 1) : this.#timerMs;
     this.#timer.arm(this.#options.clock.now() + waitMs);
   }
 
@@ -190,21 +190,21 @@ export class ClusterMonitor implements MetadataWatcher {
     observeBrokers(this.maintenance.degradation, this.maintenance.sessions, this.#image);
   }
 
-  #tick(): void {
+  #onTimer(): void {
     this.#observeBrokers();
     if (this.#options.isActive()) {
-      this.#options.onActiveTick?.();
+      this.#options.onActiveTimer?.();
       this.#runMaintenance();
     }
-    this.#scheduleTick();
+    this.#armTimer();
   }
 
-  /** Advances by at most two ticks, so that a stall of this process does not expire sessions. */
+  /** Advances by at most two timer intervals, so that a stall of this process does not expire sessions. */
   #advanceSessionClock(): void {
     const nowMs = this.#options.clock.now();
     advanceSessionClock(
       this.maintenance.sessions,
-      Math.min(nowMs - this.#sessionClockAdvancedAtMs, 2 * this.#tickMs),
+      Math.min(nowMs - this.#sessionClockAdvancedAtMs, 2 * this.#timerMs),
     );
     this.#sessionClockAdvancedAtMs = nowMs;
   }
@@ -242,7 +242,7 @@ export class ClusterMonitor implements MetadataWatcher {
       );
       return false;
     } finally {
-      // Wake up when an election's grace period ends, which may be before the next tick.
+      // Wake up when an election's grace period ends, which may be before the next periodic check.
       const { graceEndsMs } = this.maintenance.elections;
       // After a failure, an immediate retry would spin while the quorum rejects proposals.
       const wouldSpin = hasFailed && graceEndsMs <= this.#options.clock.now();

@@ -47,17 +47,17 @@ export interface RepairMonitorOptions extends PeerClientOptions {
   readonly avoided: AvoidedBrokers;
 }
 
-const minTickMs = 100;
-const maxTickMs = 1_000;
-/** The ticks between rounds while everything is blocked, which can last for days. */
-const blockedTicks = 5;
+const minTimerMs = 100;
+const maxTimerMs = 1_000;
+/** The timer intervals between rounds while everything is blocked, which can last for days. */
+const blockedIntervals = 5;
 const measureTimeoutMs = 2_000;
 
 export class RepairMonitor implements MetadataWatcher {
   readonly #options: RepairMonitorOptions;
   readonly #tracker: RepairTracker;
   readonly #peers: PeerClient;
-  readonly #tickMs: number;
+  readonly #timerMs: number;
   readonly #announced = new Map<NodeId, Set<string>>();
   #image = emptyImage;
   #progress: RepairProgress = new Map();
@@ -70,7 +70,7 @@ export class RepairMonitor implements MetadataWatcher {
     this.#options = options;
     this.#tracker = createRepairTracker(options.afterMs);
     this.#peers = new PeerClient(options);
-    this.#tickMs = Math.min(maxTickMs, Math.max(minTickMs, options.afterMs / 4));
+    this.#timerMs = Math.min(maxTimerMs, Math.max(minTimerMs, options.afterMs / 4));
     this.#clockAdvancedAtMs = options.clock.now();
     this.#onImage(options.stateMachine.image);
     options.stateMachine.watch(this);
@@ -78,7 +78,7 @@ export class RepairMonitor implements MetadataWatcher {
 
   start(): void {
     const { afterMs, clock } = this.#options;
-    if (afterMs > 0) this.#timer = clock.after(this.#tickMs, () => this.#tick());
+    if (afterMs > 0) this.#timer = clock.after(this.#timerMs, () => this.#onTimer());
   }
 
   close(): void {
@@ -102,7 +102,7 @@ export class RepairMonitor implements MetadataWatcher {
   }
 
   #onImage(image: MetadataImage): void {
-    // Advance first, or a broker would count as fenced since the last tick.
+    // Advance first, or a broker would count as fenced since the last check.
     if (image.brokers !== this.#image.brokers) this.#advanceClock();
     trackRepairs(this.#tracker, deltaBetween(this.#image, image), image);
     this.#image = image;
@@ -111,13 +111,13 @@ export class RepairMonitor implements MetadataWatcher {
   /** Leaves out stalls of this process and time without a quorum, when no broker can return. */
   #advanceClock(): void {
     const { clock, quorum } = this.#options;
-    const elapsedMs = Math.min(clock.now() - this.#clockAdvancedAtMs, 2 * this.#tickMs);
+    const elapsedMs = Math.min(clock.now() - this.#clockAdvancedAtMs, 2 * this.#timerMs);
     this.#clockAdvancedAtMs = clock.now();
     if (quorum.status.leader !== undefined)
       advanceRepairClock(this.#tracker, this.#image, elapsedMs);
   }
 
-  #tick(): void {
+  #onTimer(): void {
     const { quorum, clock } = this.#options;
     this.#advanceClock();
     if (!quorum.isActive || !isRepairDue(this.#tracker, this.#image)) this.#report(new Map());
@@ -146,7 +146,7 @@ export class RepairMonitor implements MetadataWatcher {
       const text = 'Failed to commit a repair decision; the active controller will retry it.';
       logger.warn('decision-not-committed', text, { code, message });
     }
-    this.#nextRoundMs = isBlocked ? clock.now() + blockedTicks * this.#tickMs : 0;
+    this.#nextRoundMs = isBlocked ? clock.now() + blockedIntervals * this.#timerMs : 0;
   }
 
   #report(progress: RepairProgress): void {

@@ -60,7 +60,7 @@ export class LinkSession implements WireHandlers {
   #timer: Timer | undefined;
   #partialHello: Buffer = Buffer.alloc(0);
   #lastReceivedAt = 0;
-  #lastTickAt = 0;
+  #lastTimerAt = 0;
   #upSince = 0;
   #peer: PeerIdentity | undefined;
 
@@ -240,7 +240,7 @@ export class LinkSession implements WireHandlers {
     this.#peer = peer;
     this.#wire?.onIdentified?.(`node ${peer.nodeId}`);
     this.#phase = 'up';
-    this.#upSince = this.#lastReceivedAt = this.#lastTickAt = this.#options.clock.now();
+    this.#upSince = this.#lastReceivedAt = this.#lastTimerAt = this.#options.clock.now();
     this.#timer?.cancel();
     this.#scheduleHeartbeat();
     this.#options.onUp(this, peer);
@@ -261,8 +261,8 @@ export class LinkSession implements WireHandlers {
     this.#timer = clock.after(waitMs, () => {
       const now = clock.now();
       // This process was paused and may have unread data, so do not blame the peer.
-      if (now - this.#lastTickAt > 2 * timings.heartbeatMs) this.#lastReceivedAt = now;
-      this.#lastTickAt = now;
+      if (now - this.#lastTimerAt > 2 * timings.heartbeatMs) this.#lastReceivedAt = now;
+      this.#lastTimerAt = now;
       const silenceMs = now - this.#lastReceivedAt;
       if (silenceMs >= timings.silentMs) {
         const detail = `no data received for ${Math.round(silenceMs)} ms`;

@@ -7,7 +7,7 @@ import type { Client } from '../../client/index.ts';
 
 const partitions = 24;
 const recordsPerSend = 4;
-const tickMs = 50;
+const intervalMs = 50;
 const visitorLifeMs = 40_000;
 /** An operator removes what killed visitors left behind once it is this old. */
 const leftoverMs = 180_000;
@@ -52,9 +52,9 @@ export class Traffic {
       topic: 'jobs',
       value: 'job',
     }));
-    this.#repeat('sends', tickMs, this.#sender());
-    this.#repeat('transactions', tickMs, () => transactional.sendBatch(jobs, { atomic: true }));
-    this.#repeat('locks', tickMs, async () => (await client.lock('scheduler')).release());
+    this.#repeat('sends', intervalMs, this.#sender());
+    this.#repeat('transactions', intervalMs, () => transactional.sendBatch(jobs, { atomic: true }));
+    this.#repeat('locks', intervalMs, async () => (await client.lock('scheduler')).release());
     this.#repeat('visitor processes', visitorLifeMs, async () => this.#replaceVisitor());
     this.#repeat('clean-ups', 30_000, () => this.#removeLeftovers());
     // These end when the client closes.
@@ -107,7 +107,7 @@ export class Traffic {
       group: 'readers',
       topics: ['events'],
       from: 'earliest',
-      autoCommitIntervalMs: tickMs,
+      autoCommitIntervalMs: intervalMs,
     } as const;
     return this.#client.consumer(options).run((record) => {
       const [offset, expected] = [Number(record.offset), this.#read[record.partition] ?? 0];

@@ -11,7 +11,7 @@ const cleanupPolicies = { tiered: 'delete', compacted: 'compact' } as const;
 /** Returns the objects by key. */
 export async function captureBucket(): Promise<ReadonlyMap<string, Buffer>> {
   const { world, cluster } = createCluster(['broker,controller'], {
-    tiering: { tickMs: 100, objectsPerPage: 2 },
+    tiering: { checkMs: 100, objectsPerPage: 2 },
   });
   const fill = async (): Promise<void> => {
     const client = await connectClient(cluster);

@@ -112,13 +112,13 @@ describe('CLI topic, produce and consume commands', () => {
   it('report progress when producing for more than a second', async () => {
     const { child, ended } = start(['produce', 'pairs']);
     child.stdin?.write('first\n');
-    const ticking = setInterval(() => child.stdin?.write('more\n'), 100);
+    const writing = setInterval(() => child.stdin?.write('more\n'), 100);
     await new Promise<void>((resolve) => {
       child.stderr?.on('data', (chunk: Buffer) => {
         if (/\d+ records? written\n/.test(chunk.toString())) resolve();
       });
     });
-    clearInterval(ticking);
+    clearInterval(writing);
     child.stdin?.end();
     expect((await ended).code).toBe(0);
   });

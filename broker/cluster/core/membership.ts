@@ -43,7 +43,7 @@ export interface MembershipState extends LeaseState {
 }
 
 export type MembershipInput =
-  | { readonly kind: 'tick'; readonly nowMs: number }
+  | { readonly kind: 'timer'; readonly nowMs: number }
   | {
       readonly kind: 'registered';
       readonly from: NodeId;
@@ -117,8 +117,8 @@ export function stepMembership(state: MembershipState, input: MembershipInput): 
   // A stopped or superseded broker has nothing to wait for.
   if (isTerminal(state)) return input.kind === 'stop' ? [{ kind: 'may-stop' }] : [];
   switch (input.kind) {
-    case 'tick':
-      return tick(state, input.nowMs);
+    case 'timer':
+      return onTimer(state, input.nowMs);
     case 'registered':
       return onRegistered(state, input);
     case 'registration-failed':
@@ -149,7 +149,7 @@ function isTerminal({ phase }: MembershipState): boolean {
   return phase === 'stopped' || phase === 'superseded';
 }
 
-/** The earliest time at which a tick has work to do. */
+/** The earliest time at which a `timer` input has work to do. */
 export function dueAt(state: MembershipState): number {
   return state.isLeaseHeld
     ? Math.min(state.nextHeartbeatMs, state.leaseUntilMs)
@@ -159,7 +159,7 @@ export function dueAt(state: MembershipState): number {
 /**
  * Checks the lease first, so that work queued during a stall sees that it has expired (rule B3.14).
  */
-function tick(state: MembershipState, nowMs: number): MembershipEffect[] {
+function onTimer(state: MembershipState, nowMs: number): MembershipEffect[] {
   const effects = checkLease(state, nowMs);
   if (nowMs < state.nextHeartbeatMs || state.phase === 'stopped') return effects;
   // Poll faster while the active controller is unknown, since other work waits for it.

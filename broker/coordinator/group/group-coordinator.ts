@@ -384,7 +384,7 @@ export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
   }
 
   /** Expires sessions and runs deferred rebalances. */
-  tick(): void {
+  onTimer(): void {
     const relieved = this.#quota.takeRelieved();
     if (relieved !== undefined) this.#pendingRebalances.add(relieved);
     this.#classicGroups.touchWaiting();

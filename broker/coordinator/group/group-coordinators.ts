@@ -38,7 +38,7 @@ export function createGroupCoordinators(options: GroupCoordinatorsOptions): Grou
         if (change === undefined) return;
         for (const coordinator of runtime.ready()) coordinator.topicsChanged(change);
       },
-      onTick() {
+      onTimer() {
         patterns.retain(subscribedPatterns(runtime));
         if (retentionMs < 0 || clock.now() - lastExpiryMs < expiryIntervalMs) return;
         lastExpiryMs = clock.now();

@@ -43,7 +43,7 @@ interface MemberSession extends Session {
   sequence: number;
 }
 
-/** A longer gap between ticks means that this process stalled, which must not expire members. */
+/** A longer gap between checks means that this process stalled, which must not expire members. */
 const stallMs = 1_000;
 /** A last-seen time at which any session has expired. */
 const expiredMs = Number.NEGATIVE_INFINITY;
@@ -51,7 +51,7 @@ const expiredMs = Number.NEGATIVE_INFINITY;
 export class MemberSessions {
   readonly #host: SessionHost;
   readonly #groups = new Map<string, Map<string, MemberSession>>();
-  #lastTickMs: number | undefined;
+  #lastCheckMs: number | undefined;
 
   constructor(host: SessionHost) {
     this.#host = host;
@@ -159,8 +159,8 @@ export class MemberSessions {
   /** Returns the groups with expired members. Time that this process spent stalled does not count. */
   expired(): string[] {
     const nowMs = this.#host.clock.now();
-    const gapMs = this.#lastTickMs === undefined ? 0 : nowMs - this.#lastTickMs;
-    this.#lastTickMs = nowMs;
+    const gapMs = this.#lastCheckMs === undefined ? 0 : nowMs - this.#lastCheckMs;
+    this.#lastCheckMs = nowMs;
     const expired: string[] = [];
     for (const [name, members] of this.#groups) {
       if (gapMs > stallMs) for (const session of members.values()) extendSession(session, gapMs);
@@ -173,7 +173,7 @@ export class MemberSessions {
   expiredIn(name: string): string[] {
     const group = this.#host.groups.get(name);
     const members = this.#groups.get(name);
-    return group && members ? expiredMembers(group, members, this.#lastTickMs ?? expiredMs) : [];
+    return group && members ? expiredMembers(group, members, this.#lastCheckMs ?? expiredMs) : [];
   }
 
   /** Stores how long inherited members have kept this coordinator waiting. Call it after `expired`. */

@@ -158,7 +158,7 @@ export class LockCoordinator extends Coordinator<LockTable, LockRecord> {
     return this.state.locks.values();
   }
 
-  readonly tick = this.job('lock-expiry', () => this.#expireClaims());
+  readonly onTimer = this.job('lock-expiry', () => this.#expireClaims());
 
   protected prepare(): Promise<void> {
     return Promise.resolve();

@@ -58,8 +58,8 @@ export interface CoordinatorDefinition<Kind> {
   create(options: CoordinatorOptions, partition: PartitionNumber): Kind;
   /** Called after a topic, partition or ACL has changed, with the previous image. */
   onTopicsChanged?(before: MetadataImage): void;
-  /** Called after all coordinators have ticked. */
-  onTick?(): void;
+  /** Called after the `onTimer` of every coordinator. */
+  onTimer?(): void;
 }
 
 export interface InternalTopic {
@@ -90,7 +90,7 @@ export type AnyCoordinators = Pick<
 >;
 
 const maxListedRecords = 1_000;
-const tickIntervalMs = 200;
+const timerMs = 200;
 const reloadDelayMs = 200;
 const maxLoadWaitMs = 2_000;
 const loadPollMs = 10;
@@ -126,10 +126,10 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
   /** Corruption persists, and the load is retried several times a second. */
   readonly #logOnce: RateLimitedLogger;
   readonly #unwatchImage: () => void;
-  readonly #tick: () => void;
+  readonly #onTimer: () => void;
   #lastImage: MetadataImage | undefined;
   #creatingTopic: Promise<unknown> | undefined;
-  #isTickScheduled = false;
+  #isTimerArmed = false;
   #isClosed = false;
 
   constructor(definition: CoordinatorDefinition<Kind>, options: CoordinatorRuntimeOptions) {
@@ -139,8 +139,8 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
       windowMs: Number.POSITIVE_INFINITY,
       overflow: 'count',
     });
-    this.#tick = slicedJob({ clock: options.clock, operation: 'coordinator-timers' }, () =>
-      this.#tickAll(),
+    this.#onTimer = slicedJob({ clock: options.clock, operation: 'coordinator-timers' }, () =>
+      this.#runTimers(),
     );
     this.#unwatchImage = options.watchImage(() => this.#onImage());
   }
@@ -439,7 +439,7 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
           this.#reportLoadError(replica, HighwaterError.from(error)),
         ),
     );
-    this.#scheduleTick();
+    this.#armTimer();
   }
 
   #reloadLater(replica: Partition, coordinator: Kind, report: () => void): void {
@@ -493,21 +493,21 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
     this.#logOnce.error(event, message, { topicId, partition, cause }, logName(replica));
   }
 
-  *#tickAll(): Steps {
+  *#runTimers(): Steps {
     for (const coordinator of this.ready()) {
-      coordinator.tick();
+      coordinator.onTimer();
       yield 0;
     }
-    this.#definition.onTick?.();
+    this.#definition.onTimer?.();
   }
 
-  #scheduleTick(): void {
-    if (this.#isTickScheduled) return;
-    this.#isTickScheduled = true;
-    this.#options.clock.after(tickIntervalMs, () => {
-      this.#isTickScheduled = false;
-      this.#tick();
-      if (this.#running.size > 0) this.#scheduleTick();
+  #armTimer(): void {
+    if (this.#isTimerArmed) return;
+    this.#isTimerArmed = true;
+    this.#options.clock.after(timerMs, () => {
+      this.#isTimerArmed = false;
+      this.#onTimer();
+      if (this.#running.size > 0) this.#armTimer();
     });
   }
 }

@@ -90,7 +90,7 @@ export abstract class Coordinator<State, Change> {
   /**
    * Makes time-driven decisions, such as timeouts. Called periodically while the coordinator is ready.
    */
-  abstract tick(): void;
+  abstract onTimer(): void;
 
   /** Does slow work after the replay, while requests still fail with COORDINATOR_LOADING. */
   protected abstract prepare(): Promise<void>;

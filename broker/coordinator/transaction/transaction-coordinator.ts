@@ -192,7 +192,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
   }
 
   /** Aborts transactions that have timed out, and retries failed markers. */
-  readonly tick = this.job('transaction-timeouts', () => this.#abortAndComplete());
+  readonly onTimer = this.job('transaction-timeouts', () => this.#abortAndComplete());
 
   *#abortAndComplete(): Steps {
     const { clock, counters, logger } = this.#options;
@@ -238,7 +238,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
       const completion = this.#track(id, state);
       if (completion !== undefined) completion.isBusy = false;
     }
-    this.tick();
+    this.onTimer();
   }
 
   protected onClosed(error: HighwaterError): void {
@@ -345,7 +345,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
     return completion;
   }
 
-  /** Sends the outstanding markers and finishes the transaction. After a failure, `tick` retries. */
+  /** Sends the outstanding markers and finishes the transaction. After a failure, `onTimer` retries. */
   async #complete(id: string, completion: Completion): Promise<void> {
     completion.isBusy = true;
     await this.#sendMarkers(id, completion.remaining);

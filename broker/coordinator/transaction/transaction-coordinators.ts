@@ -91,7 +91,7 @@ export class TransactionCoordinators {
         topic,
         stateKind: 'transactions',
         create: (base) => this.#create(base),
-        onTick: () => this.#expireIds(),
+        onTimer: () => this.#expireIds(),
       },
       options,
     );

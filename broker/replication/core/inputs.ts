@@ -39,7 +39,7 @@ export type Input =
   | TransferRequested
   | TransferCancelled
   | LeaseChanged
-  | Ticked
+  | TimerFired
   | OpenResponded
   | Replicated
   | StreamClosed
@@ -217,11 +217,11 @@ interface LeaseChanged {
   readonly isHeld: boolean;
 }
 
-/** A periodic timer tick, delivered only while `needsTicks` is true. */
-export interface Ticked {
-  readonly kind: 'tick';
+/** The periodic timer. It is delivered only while `needsTimer` is true. */
+export interface TimerFired {
+  readonly kind: 'timer';
   readonly nowMs: number;
-  /** The time since the node's previous tick, excluding process stalls (rule B3.6). */
+  /** The time since the node's timer last fired, excluding process stalls (rule B3.6). */
   readonly ableToServeMs: number;
 }
 

@@ -30,7 +30,7 @@ export function joiners(state: PartitionState, leader: Leader): NodeId[] {
   return joining;
 }
 
-/** Runs on each tick. Returns true if a wait has expired, so the high watermark may advance. */
+/** Runs on each timer input. Returns true if a wait has expired, so the high watermark may advance. */
 export function awaitJoiners(state: PartitionState, leader: Leader): boolean {
   const { servedMs, awaited } = leader;
   if (awaited !== undefined && awaited.untilMs <= servedMs) {
@@ -95,7 +95,7 @@ function endWait(leader: Leader, node: NodeId): void {
 function candidates(state: PartitionState, leader: Leader): readonly Candidate[] {
   const replicas = state.metadata?.replicas ?? [];
   const { isr } = leader.committed;
-  if (isr.length >= replicas.length) return noCandidates; // The common case, on every report and tick.
+  if (isr.length >= replicas.length) return noCandidates; // The common case, on every report and timer.
   // An uncleanly elected leader admits no follower until it has verified its epoch. That follower
   // could decide an election without this replica, which stays eligible yet may have to empty its
   // log (rule 6.6).

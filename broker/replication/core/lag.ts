@@ -9,7 +9,7 @@
  * waiting to leave the ISR, which nothing else would reveal on an idle partition.
  *
  * The lag shown to operators uses the node's clock instead, because serving time stands still while
- * a partition gets no ticks.
+ * a partition gets no timer inputs.
  */
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
@@ -23,7 +23,7 @@ const maxSamples = 8;
 
 export const noSamples: readonly LagSample[] = [];
 
-/** Advances each follower's caught-up time. Runs once per tick. */
+/** Advances each follower's caught-up time. Runs once per timer input. */
 export function updateLag(state: PartitionState, leader: Leader): void {
   const { end } = state.log;
   const { servedMs, nowMs } = leader;
@@ -37,7 +37,7 @@ export function updateLag(state: PartitionState, leader: Leader): void {
       progress.samples = noSamples;
       continue;
     }
-    // Count from now, not from the previous tick, since an idle partition has none.
+    // Count from now, not from the previous timer input, since an idle partition has none.
     progress.behindSinceMs ??= nowMs;
     consumeSamples(progress);
     const { samples } = progress;
@@ -73,7 +73,7 @@ export function lastStored(leader: Leader, node: NodeId): Offset | undefined {
   return progress?.storedEnd ?? progress?.stuckAt;
 }
 
-/** The node time since which a follower is behind or disconnected; undefined if under a tick. */
+/** The node time since which a follower is behind or disconnected; undefined until a timer input. */
 export function behindSinceMs(state: PartitionState, progress: Progress): number | undefined {
   const hasAll = progress.phase !== 'closed' && (progress.storedEnd ?? -1) >= state.log.end;
   return hasAll ? undefined : progress.behindSinceMs;

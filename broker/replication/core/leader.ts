@@ -11,12 +11,12 @@
 
 import { sameMembers } from '../../../proto/model/ids.ts';
 import type { Effect } from './effects.ts';
-import type { ProposalResolved, Ticked } from './inputs.ts';
+import type { ProposalResolved, TimerFired } from './inputs.ts';
 import { awaitJoiners, endObsoleteWait } from './joining.ts';
 import { updateLag } from './lag.ts';
 import { maybeReportTransferReady } from './leadership-transfer.ts';
 import { countCopies, isSidelinedIn, type PartitionMetadata } from './metadata.ts';
-import { maybePropose, onProposalTick, pauseProposals, reaffirm } from './proposals.ts';
+import { maybePropose, onProposalTimer, pauseProposals, reaffirm } from './proposals.ts';
 import type { CommittedIsr, Leader, PartitionState } from './state.ts';
 import { maybeVerify } from './verified-epoch.ts';
 import { completeWaiters, expireWaiters, failAll, failQueue } from './waiters.ts';
@@ -104,19 +104,19 @@ export function stepDown(state: PartitionState, leader: Leader, effects: Effect[
 }
 
 /** Expires timeouts, updates follower lag and retries proposals. */
-export function onTick(state: PartitionState, tick: Ticked, effects: Effect[]): void {
+export function onTimer(state: PartitionState, timer: TimerFired, effects: Effect[]): void {
   if (state.role.kind !== 'leader') return;
   const leader = state.role;
-  leader.nowMs = tick.nowMs;
+  leader.nowMs = timer.nowMs;
   // Time in which the leader itself was stalled does not count as follower lag (rule B3.6).
-  leader.servedMs += tick.ableToServeMs;
-  if (leader.transfer !== undefined && leader.transfer.deadlineMs <= tick.nowMs) {
+  leader.servedMs += timer.ableToServeMs;
+  if (leader.transfer !== undefined && leader.transfer.deadlineMs <= timer.nowMs) {
     leader.transfer = undefined;
   }
   expireWaiters(state, leader, effects);
   updateLag(state, leader);
   if (awaitJoiners(state, leader)) advance(state, leader, effects);
-  onProposalTick(state, leader, effects);
+  onProposalTimer(state, leader, effects);
   maybePropose(state, leader, effects);
 }
 
@@ -127,8 +127,8 @@ export function onLeaseChanged(state: PartitionState, isHeld: boolean, effects: 
   failQueue(state.role.waiting.leader, 'LEASE_LOST', effects);
 }
 
-/** False if a tick could change nothing, so that idle partitions cost no CPU. */
-export function needsTicks(state: PartitionState): boolean {
+/** False if the timer could change nothing, so that idle partitions cost no CPU. */
+export function needsTimer(state: PartitionState): boolean {
   if (state.role.kind !== 'leader') return false;
   const { waiting, pending, committed, followers, transfer, awaited } = state.role;
   if (waiting.leader.length + waiting.semiSync.length + waiting.all.length > 0) return true;

@@ -56,7 +56,7 @@ function isrWithoutSidelined(
 /**
  * Retries a proposal whose outcome is unknown, or proposes to remove lagging members (rule B3.6).
  */
-export function onProposalTick(state: PartitionState, leader: Leader, effects: Effect[]): void {
+export function onProposalTimer(state: PartitionState, leader: Leader, effects: Effect[]): void {
   const { pending } = leader;
   if (pending !== undefined) {
     if (pending.outcome !== 'unknown' || leader.nowMs < leader.proposeAfterMs) return;

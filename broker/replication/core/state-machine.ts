@@ -16,7 +16,7 @@ import type { EpochHistory } from '../../storage/core/epoch-history.ts';
 import type { Effect } from './effects.ts';
 import { onLeaderReachable, onOpenResponse, onReplicated, onStreamClosed } from './follower.ts';
 import type { Input } from './inputs.ts';
-import { onLeaseChanged, onProposalResolved, onTick } from './leader.ts';
+import { onLeaseChanged, onProposalResolved, onTimer } from './leader.ts';
 import { onTransferCancelled, onTransferRequested } from './leadership-transfer.ts';
 import {
   onLogFailed,
@@ -129,8 +129,8 @@ export function step(state: PartitionState, input: Input, effects: Effect[]): vo
       return onTransferCancelled(state);
     case 'lease':
       return onLeaseChanged(state, input.isHeld, effects);
-    case 'tick':
-      return onTick(state, input, effects);
+    case 'timer':
+      return onTimer(state, input, effects);
     case 'open-responded':
       return onOpenResponse(state, input, effects);
     case 'replicated':

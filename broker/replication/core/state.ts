@@ -87,7 +87,7 @@ export interface Leader {
   readonly epochStart: Offset;
   /** The time of the last input that carried one. */
   nowMs: number;
-  /** Serving time: ticked time in this epoch, excluding process stalls (rule B3.6). */
+  /** Serving time: summed from the timer inputs of this epoch, excluding process stalls (rule B3.6). */
   servedMs: number;
   readonly followers: Map<NodeId, Progress>;
   /** The replicas assigned at the election that have not opened a stream since. */

@@ -204,11 +204,11 @@ function reportProgress(context: CommandContext, clock: Clock, running: Running)
       },
     );
   };
-  const tick = (): void => {
-    timer = clock.after(watchMs, tick);
+  const onTimer = (): void => {
+    timer = clock.after(watchMs, onTimer);
     if (running.mirror !== undefined) report(running.mirror);
   };
-  let timer = clock.after(watchMs, tick);
+  let timer = clock.after(watchMs, onTimer);
   return { [Symbol.dispose]: () => timer.cancel() };
 }
 

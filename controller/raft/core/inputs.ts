@@ -14,7 +14,7 @@ export type VoterChange =
 
 export type InputBody =
   /** Checks the heartbeat timer, the election timer and request deadlines. */
-  | { readonly kind: 'tick' }
+  | { readonly kind: 'timer' }
   | { readonly kind: 'message'; readonly message: Envelope }
   | { readonly kind: 'propose'; readonly id: RequestId; readonly data: Uint8Array }
   /** Requests a read index for a linearizable read. */

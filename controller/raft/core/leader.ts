@@ -102,7 +102,7 @@ export function quorumContactAt(state: RaftState, role: LeaderRole, now: number)
   return contactAt ?? now;
 }
 
-export function onLeaderTick(ctx: StepContext): void {
+export function onLeaderTimer(ctx: StepContext): void {
   const role = leaderState(ctx);
   if (role === undefined) return;
   if (ctx.now >= role.heartbeatDueAt) {

@@ -23,7 +23,7 @@ import {
   checkQuorum,
   onAppendAccepted,
   onAppendRejected,
-  onLeaderTick,
+  onLeaderTimer,
   onPeerLost,
   onPropose,
   onTransfer,
@@ -119,15 +119,15 @@ export function step(
   return [ctx.state, effects];
 }
 
-/** Returns the time at which the member needs its next `tick` input. */
-export function nextTickAt(state: RaftState): number {
+/** Returns the time at which the member needs its next `timer` input. */
+export function nextTimerAt(state: RaftState): number {
   return state.role.kind === 'leader' ? state.role.heartbeatDueAt : state.electionDueAt;
 }
 
 function handleInput(ctx: StepContext, input: Input): void {
   switch (input.kind) {
-    case 'tick':
-      return onTick(ctx);
+    case 'timer':
+      return onTimer(ctx);
     case 'message':
       return onMessage(ctx, input.message);
     case 'propose':
@@ -149,8 +149,8 @@ function handleInput(ctx: StepContext, input: Input): void {
   }
 }
 
-function onTick(ctx: StepContext): void {
-  if (ctx.state.role.kind === 'leader') onLeaderTick(ctx);
+function onTimer(ctx: StepContext): void {
+  if (ctx.state.role.kind === 'leader') onLeaderTimer(ctx);
   else if (ctx.now >= ctx.state.electionDueAt) campaign(ctx, 'timeout');
 }
 

@@ -2,7 +2,7 @@
  * The active controller's background decisions, in priority order: fence expired brokers, complete
  * elections, time out transfers, degrade and drain brokers, remove brokers and rebalance leaders.
  *
- * The cluster monitor calls {@link decideMaintenance} on each tick and after each commit, until
+ * The cluster monitor calls {@link decideMaintenance} periodically and after each commit, until
  * nothing is left to do. Standbys only keep the state up to date, so that they can take over.
  */
 import type { ImageDelta } from '../../../proto/metadata/delta.ts';

@@ -1,5 +1,5 @@
 /** Churns buffers like a busy node while its heap grows, and prints GC statistics. */
-import { setTimeout as nextTick } from 'node:timers/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import v8 from 'node:v8';
 import { tuneGarbageCollector } from '../../../broker/main/v8-tuning.ts';
 
@@ -15,7 +15,7 @@ async function churn(batches: number, objectsEach: number): Promise<void> {
     heap.push(Array.from({ length: objectsEach }, () => ({ at })));
     const young = v8.getHeapSpaceStatistics().find((space) => space.space_name === 'new_space');
     youngMiB = Math.max(youngMiB, (young?.space_size ?? 0) / MiB);
-    await nextTick(1);
+    await sleep(1);
   }
 }
 

@@ -6,6 +6,7 @@ import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto
 import {
   applyInput,
   close,
+  fireTimer,
   leader,
   metadata,
   nodes,
@@ -13,7 +14,6 @@ import {
   produce,
   replica,
   report,
-  tick,
 } from './core/builders.ts';
 
 const hour = 3_600_000;
@@ -27,19 +27,19 @@ function lagOfNode3(state: PartitionState, nowMs: number): number | undefined {
 function caughtUp(): PartitionState {
   const state = leader();
   report(state, 3, 0);
-  tick(state, 2_000, 100);
+  fireTimer(state, 2_000, 100);
   return state;
 }
 
 describe('followerLags', () => {
-  it('counts the time a follower is disconnected, even without ticks, until it catches up', () => {
+  it('counts the time a follower is disconnected, even without its timer, until it catches up', () => {
     const state = caughtUp();
     close(state, 3, 5_000);
     produce(state, { count: 10, nowMs: 6_000 });
     expect(lagOfNode3(state, hour)).toBe(hour - 5_000);
     open(state, 3, 2);
     report(state, 3, 5, 2);
-    tick(state, hour + 100, 100);
+    fireTimer(state, hour + 100, 100);
     expect(lagOfNode3(state, hour + 100)).toBe(hour + 100 - 5_000);
     report(state, 3, 10, 2);
     expect(lagOfNode3(state, hour + 200)).toBe(0);
@@ -48,7 +48,7 @@ describe('followerLags', () => {
   it('counts from when a follower fell behind if it disconnected later', () => {
     const state = caughtUp();
     produce(state, { nowMs: 3_000 });
-    tick(state, 3_000, 100);
+    fireTimer(state, 3_000, 100);
     close(state, 3, 5_000);
     expect(lagOfNode3(state, hour)).toBe(hour - 3_000);
   });
@@ -57,7 +57,7 @@ describe('followerLags', () => {
     const state = caughtUp();
     produce(state, { nowMs: hour });
     expect(lagOfNode3(state, hour)).toBe(0);
-    tick(state, hour + 100, 100);
+    fireTimer(state, hour + 100, 100);
     expect(lagOfNode3(state, hour + 600)).toBe(500);
   });
 
@@ -66,7 +66,7 @@ describe('followerLags', () => {
     for (let second = 3; second < 10; second++) {
       report(state, 3, state.log.end);
       produce(state);
-      tick(state, second * 1_000, 100);
+      fireTimer(state, second * 1_000, 100);
     }
     expect(lagOfNode3(state, 9_000)).toBe(1_000);
   });
@@ -86,7 +86,7 @@ describe('followerLags', () => {
     });
     open(state, 2);
     open(state, 3);
-    tick(state, hour - 500, 100);
+    fireTimer(state, hour - 500, 100);
     expect(lagOfNode3(state, hour)).toBe(ms);
   });
 

@@ -50,7 +50,7 @@ async function setup(
     clock,
     streams,
     controller: { propose() {}, sendElectionReport() {}, resign() {}, transferReady() {} },
-    ...{ record() {}, requestTicks() {}, checkLease() {}, logFailed() {} },
+    ...{ record() {}, requestTimer() {}, checkLease() {}, logFailed() {} },
     fail(error) {
       throw error;
     },

@@ -8,7 +8,7 @@ import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadat
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { createManager } from './support/manager-fixture.ts';
 
-describe('ReplicaRuntime ticks', () => {
+describe('the timer of ReplicaRuntime', () => {
   it('runs the periodic replica timer less often when a pass over all replicas is slow', async () => {
     const { world, manager, node, lease } = await createManager();
     const partitions = Array.from({ length: 20 }, (_, at) =>
@@ -38,7 +38,7 @@ describe('ReplicaRuntime ticks', () => {
     });
     // Each step takes two milliseconds.
     lease.check = () => (spentMs += 2);
-    for (const driver of manager.replicas()) runtime.requestTicks(driver);
+    for (const driver of manager.replicas()) runtime.requestTimer(driver);
     await world.time.advance(1_000);
     expect(spentMs).toBeGreaterThan(100);
     expect(spentMs).toBeLessThan(300);

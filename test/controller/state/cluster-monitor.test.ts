@@ -141,7 +141,7 @@ describe('ClusterMonitor', () => {
     return { ...all, partition };
   }
 
-  it('completes an election when its grace period ends, without waiting for the next tick', async () => {
+  it('completes an election when its grace period ends, without waiting for the next periodic check', async () => {
     const { time, partition } = await electionInGracePeriod();
     await time.advance(19);
     expect(partition()?.leader).toBeUndefined();
@@ -149,7 +149,7 @@ describe('ClusterMonitor', () => {
     expect(partition()?.leader).toBe(2);
   });
 
-  it('waits for the next tick to retry an election result that failed to commit', async () => {
+  it('waits for the next periodic check to retry an election result that failed to commit', async () => {
     const { time, monitor, log, partition } = await electionInGracePeriod();
     const commit = log.propose.bind(log);
     let rejections = 0;

@@ -49,7 +49,7 @@ export async function fuzzApi(
   methods: readonly Method[] = publicMethods,
 ): Promise<ApiFuzzReport> {
   const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'broker'] as const;
-  const tiering = { tickMs: 1_000, orphanGraceMs: 60_000 };
+  const tiering = { checkMs: 1_000, orphanGraceMs: 60_000 };
   const { world, cluster, client } = await startCluster(roles, 2_000, { tiering });
   const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 600_000);
   const report = { succeeded: new Set<string>(), violations: [] as string[] };

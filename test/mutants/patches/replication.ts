@@ -383,8 +383,8 @@ export const replicationMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'broker/replication/core/leader.ts',
-        find: 'leader.nowMs = tick.nowMs; leader.servedMs += tick.ableToServeMs;',
-        replace: 'leader.servedMs += tick.nowMs - leader.nowMs; leader.nowMs = tick.nowMs;',
+        find: 'leader.nowMs = timer.nowMs; leader.servedMs += timer.ableToServeMs;',
+        replace: 'leader.servedMs += timer.nowMs - leader.nowMs; leader.nowMs = timer.nowMs;',
       },
     ],
   },

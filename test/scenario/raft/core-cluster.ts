@@ -75,17 +75,17 @@ export class CoreCluster {
     this.#step(number, member, input);
   }
 
-  /** Advances time and ticks every running member. */
+  /** Advances time and fires the timer of every running member. */
   wait(ms: number): void {
     this.now += ms;
-    for (const number of this.members.keys()) this.input(number, { kind: 'tick' });
+    for (const number of this.members.keys()) this.input(number, { kind: 'timer' });
   }
 
-  /** Advances time past the election timeout, and ticks only this member. */
+  /** Advances time past the election timeout, and fires only this member's timer. */
   timeout(number: number): void {
     const { state } = this.#member(number);
     this.now = Math.max(this.now + state.timing.electionMs, state.electionDueAt);
-    this.input(number, { kind: 'tick' });
+    this.input(number, { kind: 'timer' });
   }
 
   propose(number: number, text: string): void {

@@ -108,7 +108,7 @@ const actions = {
     const number = pick(running(cluster), random);
     if (number !== undefined) cluster.timeout(number);
   },
-  tick(cluster: CoreCluster) {
+  timer(cluster: CoreCluster) {
     cluster.wait(100);
   },
   /** Delivers the oldest messages on one link. */
@@ -177,7 +177,7 @@ const actions = {
 const weights: Readonly<Record<keyof typeof actions, number>> = {
   elect: 6,
   timeout: 1,
-  tick: 3,
+  timer: 3,
   deliver: 10,
   electBarely: 0,
   deliverOne: 0,
@@ -205,7 +205,7 @@ const thinWeights: typeof weights = {
   crash: 2,
   restart: 4,
   propose: 1,
-  tick: 1,
+  timer: 1,
   drop: 0,
 };
 

@@ -13,7 +13,7 @@ import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { Violation } from './violation.ts';
 
 const maxLagTimeMs = 5_000;
-const tickMs = 200;
+const timerMs = 200;
 
 /** The model of one follower. */
 interface Follower {
@@ -69,8 +69,8 @@ class LagSimulation {
   act(random: SeededRandom): void {
     const follower = this.#followers[random.below(2)];
     const roll = random.below(20);
-    if (roll === 0) this.#tick(60_000, random.below(100));
-    else if (roll < 10) this.#tick(tickMs, tickMs);
+    if (roll === 0) this.#onTimer(60_000, random.below(100));
+    else if (roll < 10) this.#onTimer(timerMs, timerMs);
     else if (roll < 12) this.#append();
     else if (follower === undefined) return;
     else if (roll < 17) this.#store(follower);
@@ -79,14 +79,14 @@ class LagSimulation {
   }
 
   /** Advances time by `passedMs`, of which the process ran for `ableToServeMs`. */
-  #tick(passedMs: number, ableToServeMs: number): void {
+  #onTimer(passedMs: number, ableToServeMs: number): void {
     this.#nowMs += passedMs;
     this.#servedMs += ableToServeMs;
     for (const member of this.#followers) {
       if (member.isOpen) member.openMs = this.#servedMs;
       if (member.isOpen && member.stored === this.#core.log.end) member.caughtUpMs = this.#servedMs;
     }
-    this.#feed({ kind: 'tick', nowMs: this.#nowMs, ableToServeMs });
+    this.#feed({ kind: 'timer', nowMs: this.#nowMs, ableToServeMs });
     for (const member of this.#followers) this.#checkKept(member);
   }
 
@@ -175,10 +175,10 @@ class LagSimulation {
     this.#publish();
   }
 
-  /** A member without a stream must be removed within a few ticks of the lag limit. */
+  /** A member without a stream must be removed within a few timer intervals of the lag limit. */
   #checkKept({ node, isOpen, openMs }: Follower): void {
     const behindMs = this.#servedMs - openMs;
-    if (isOpen || !this.#isr.includes(node) || behindMs <= maxLagTimeMs + 5 * tickMs) return;
+    if (isOpen || !this.#isr.includes(node) || behindMs <= maxLagTimeMs + 5 * timerMs) return;
     throw new Violation(`B3.6 ${node} has had no stream for ${behindMs} ms, and is kept`);
   }
 

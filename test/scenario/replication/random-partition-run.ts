@@ -156,13 +156,13 @@ const actions = {
     if (node === undefined || (brokerOf(world, node).isUp && random() < 0.7)) return;
     fence(world.controller, node);
   },
-  tick(world: World, random: Random) {
+  timer(world: World, random: Random) {
     const leader = pick(leaders(world), random);
     if (leader === undefined) return;
     const isLong = random() < 0.3;
     world.nowMs += isLong ? 70_000 : 200;
     const ableToServeMs = isLong ? 70_000 : 200;
-    feed(world, leader.node, { kind: 'tick', nowMs: world.nowMs, ableToServeMs });
+    feed(world, leader.node, { kind: 'timer', nowMs: world.nowMs, ableToServeMs });
   },
   /** Disconnects a leader from all of its followers for longer than the lag limit. */
   isolateLeader(world: World, random: Random) {
@@ -170,7 +170,7 @@ const actions = {
     if (leader === undefined) return;
     for (const { node } of world.brokers) closeStreams(world, leader, node);
     world.nowMs += 6_000;
-    feed(world, leader.node, { kind: 'tick', nowMs: world.nowMs, ableToServeMs: 6_000 });
+    feed(world, leader.node, { kind: 'timer', nowMs: world.nowMs, ableToServeMs: 6_000 });
   },
   unknownOutcome(world: World, random: Random) {
     const leader = pick(leaders(world), random);
@@ -293,7 +293,7 @@ const weights: Record<keyof typeof actions, number> = {
   repeatReport: 1,
   election: 1,
   fence: 1,
-  tick: 1,
+  timer: 1,
   isolateLeader: 0,
   unknownOutcome: 1,
   crash: 1,

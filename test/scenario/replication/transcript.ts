@@ -15,7 +15,7 @@
  *   replace                        fail over to another controller
  *   ask N                          make N repeat its election report
  *   fence N                        remove N from the ISR
- *   tick N MS                      advance time on N
+ *   timer N MS                     advance time on N
  *   crash N [KEPT]                 kill N, keeping that many unflushed records
  *   lose N | restart N             replace N's disk with an empty one; start N again
  *   transfer N M                   ask N to transfer leadership to M
@@ -159,10 +159,10 @@ function actOnNode(world: World, [command = '', first = '', second = '']: readon
         feed(world, at, { kind: 'repeat-election-report', leaderEpoch: epoch });
       return;
     }
-    case 'tick': {
+    case 'timer': {
       const ableToServeMs = Number(second);
       world.nowMs += ableToServeMs;
-      return feed(world, at, { kind: 'tick', nowMs: world.nowMs, ableToServeMs });
+      return feed(world, at, { kind: 'timer', nowMs: world.nowMs, ableToServeMs });
     }
     case 'transfer':
       return feed(world, at, { kind: 'transfer', successor: node(second), deadlineMs: Infinity });

@@ -99,7 +99,7 @@ function drawSwarm(random: SeededRandom): DisasterSwarm {
       repairAfterMs: undefined,
     },
     coordinators: { partitions: choose(random, [1, 2]), segmentBytes: 4_096 },
-    tiering: { tickMs: 100, objectsPerPage: choose(random, [2, 8]), orphanGraceMs: 100 },
+    tiering: { checkMs: 100, objectsPerPage: choose(random, [2, 8]), orphanGraceMs: 100 },
     settings: {
       'cleaner-check-ms': '300',
       'retention-check-ms': '300',

@@ -36,7 +36,7 @@ export interface Schedule {
 const eventsPerCheck = 1_024;
 /** Seven nodes with their clients normally schedule a few thousand events. */
 const maxScheduledEvents = 50_000;
-/** Grace period: deadlines are only enforced on ticks, and the node may have just resumed. */
+/** Grace period: deadlines are only enforced when a timer fires, and the node may have just resumed. */
 const gracePeriodMs = 1_000;
 
 export class BoundsChecker implements Checker {

@@ -36,7 +36,7 @@ export class BackupScene {
 
   private constructor(settings: Record<string, string>, roles: ClusterSwarm['roles']) {
     const coordinators = { partitions: 1, segmentBytes: 1_048_576 };
-    const tiering = { tickMs: 200, orphanGraceMs: 100 };
+    const tiering = { checkMs: 200, orphanGraceMs: 100 };
     const created = createCluster(roles, { heartbeatMs: 250, settings, coordinators, tiering });
     this.world = created.world;
     this.cluster = created.cluster;

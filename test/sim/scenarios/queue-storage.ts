@@ -21,7 +21,7 @@ export async function startJobs(
     heartbeatMs: 250,
     settings: { 'retention-check-ms': '300', 'cleaner-check-ms': '300' },
     coordinators: { partitions: 1, segmentBytes: 65_536 },
-    tiering: { tickMs: 100 },
+    tiering: { checkMs: 100 },
   });
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);

@@ -34,7 +34,7 @@ async function start(
       'backup-interval-ms': '2000',
       'backup-retention-ms': '500',
     },
-    tiering: { tickMs: 100, objectsPerPage, orphanGraceMs: 100 },
+    tiering: { checkMs: 100, objectsPerPage, orphanGraceMs: 100 },
   });
   const { time } = world;
   const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);

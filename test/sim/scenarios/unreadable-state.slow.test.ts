@@ -100,7 +100,7 @@ describe('values at the limits of a stored format', () => {
 
   it('leave a manifest readable and fit for a takeover, whatever producer ID a record has', async () => {
     const { client, cluster, run, time } = await startTransactionCluster({
-      tiering: { tickMs: 100 },
+      tiering: { checkMs: 100 },
     });
     const config = { 'remote.storage.enable': true, 'remote.upload.interval.ms': 100 };
     const { topicId } = await run(

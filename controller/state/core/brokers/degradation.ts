@@ -79,7 +79,7 @@ export function createDegradationTracker(options: DegradationOptions): Degradati
   return { options, brokers: new Map(), history: new Map(), nowMs: 0, resignedMs: -Infinity };
 }
 
-/** Updates the evidence. Call it on every tick and with every committed image. */
+/** Updates the evidence. Call it periodically, and with every committed image. */
 export function observeBrokers(
   tracker: DegradationTracker,
   sessions: SessionsState,

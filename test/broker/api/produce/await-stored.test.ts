@@ -44,7 +44,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
     report(driver, 2, 1);
     const reply = awaitStored(driver, request, world.clock, waiter());
     await world.settle(1_500);
-    driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
+    driver.step({ kind: 'timer', nowMs: world.clock.now(), ableToServeMs: 10 });
     expect(await world.run(reply)).toEqual({ reached: false, storedBy: [1, 2], isrSize: 2 });
   });
 
@@ -75,7 +75,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
     const reply = awaitStored(driver, request, world.clock, waiter());
     const untilMs = world.clock.now() + request.timeoutMs;
     await world.settle(200);
-    driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
+    driver.step({ kind: 'timer', nowMs: world.clock.now(), ableToServeMs: 10 });
     expect(await world.run(reply)).toEqual({ reached: false, storedBy: [1], isrSize: 2 });
     expect(world.clock.now()).toBeGreaterThanOrEqual(untilMs);
   });
@@ -83,17 +83,18 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
   it('does not time out other semi-sync writes early when given an offset beyond the log end', async () => {
     const fallsBack = { semiSyncOnTimeout: 'degrade', semiSyncTimeoutMs: 100 } as const;
     const { world, driver } = await startLeader(fallsBack);
-    const tick = () => driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
+    const fireTimer = () =>
+      driver.step({ kind: 'timer', nowMs: world.clock.now(), ableToServeMs: 10 });
     const beyond = { ...request, endOffset: offset(1_000_000), timeoutMs: 10 };
     const reply = awaitStored(driver, beyond, world.clock, waiter());
     await world.settle(200);
-    tick();
+    fireTimer();
     expect(await world.run(reply)).toMatchObject({ reached: false });
     const results: unknown[] = [];
     driver.awaitAcks(offset(1), { acks: 'semi-sync', deadlineMs: Infinity }, (result) =>
       results.push(result),
     );
-    tick();
+    fireTimer();
     await world.settle();
     expect(results).toEqual([]);
   });
@@ -109,7 +110,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
     driver.awaitAcks(offset(2), { acks: 'semi-sync', deadlineMs: Infinity }, (result) =>
       results.push(result),
     );
-    driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 10 });
+    driver.step({ kind: 'timer', nowMs: world.clock.now(), ableToServeMs: 10 });
     expect(results).toEqual([]);
   });
 
@@ -129,7 +130,7 @@ describe('AwaitStored (waiting for an earlier write to replicate)', () => {
       driver.step({ kind: 'follower-closed', ...follower, nowMs: world.clock.now() });
     }
     await world.settle(5_001);
-    driver.step({ kind: 'tick', nowMs: world.clock.now(), ableToServeMs: 5_001 });
+    driver.step({ kind: 'timer', nowMs: world.clock.now(), ableToServeMs: 5_001 });
     expect(await world.run(reply)).toMatchObject({ reached: false });
     expect(proposals).toMatchObject([{ isr: [{ nodeId: 1 }], offeredTo: 2 }]);
   });

@@ -146,7 +146,7 @@ describe('produce requests awaiting acknowledgement', () => {
     expect(received).toEqual([...times(10, 'CANCELLED'), ...times(2, 'OVERLOADED')]);
     expect(await sendAndCancel(dial('modest'))).toBe('CANCELLED');
 
-    driver.step({ kind: 'tick', nowMs: world.clock.now() + 200_000, ableToServeMs: 10 });
+    driver.step({ kind: 'timer', nowMs: world.clock.now() + 200_000, ableToServeMs: 10 });
     await settle();
     expect(await sendAndCancel(greedy)).toBe('CANCELLED');
   });

@@ -28,7 +28,7 @@ function unregistered(): MembershipState {
 
 function registered(): MembershipState {
   const state = unregistered();
-  stepMembership(state, { kind: 'tick', nowMs: 0 });
+  stepMembership(state, { kind: 'timer', nowMs: 0 });
   stepMembership(state, {
     kind: 'registered',
     from: one,
@@ -51,7 +51,7 @@ describe('broker membership', () => {
   it('tries the controllers round-robin until one accepts the registration', () => {
     const state = unregistered();
     const targets = [0, 250, 500].map((nowMs) => {
-      const [effect] = stepMembership(state, { kind: 'tick', nowMs });
+      const [effect] = stepMembership(state, { kind: 'timer', nowMs });
       const at = effect?.kind === 'register' ? effect.at : undefined;
       if (at !== undefined)
         stepMembership(state, { kind: 'registration-failed', from: at, superseded: false });
@@ -62,8 +62,8 @@ describe('broker membership', () => {
 
   it('keeps at most one registration request in flight', () => {
     const state = unregistered();
-    stepMembership(state, { kind: 'tick', nowMs: 0 });
-    expect(stepMembership(state, { kind: 'tick', nowMs: 1000 })).toEqual([]);
+    stepMembership(state, { kind: 'timer', nowMs: 0 });
+    expect(stepMembership(state, { kind: 'timer', nowMs: 1000 })).toEqual([]);
   });
 
   it('regains an expired lease only after applying the revision at which it was granted', () => {
@@ -74,7 +74,7 @@ describe('broker membership', () => {
     // An unbroken lease needs no metadata: the session cannot have expired.
     respond(state, 1000, 1010, { ...renewal, revision: revision(20) });
     expect(state.isLeaseHeld).toBe(true);
-    // The gap counts even though no tick has noticed it.
+    // The gap counts even though no timer has noticed it.
     const lost = respond(state, 5000, 5010, { ...renewal, revision: revision(30) });
     expect(lost).toEqual([{ kind: 'lease', isHeld: false }]);
     // Later revisions are not required, or a busy cluster would never grant a lease.
@@ -86,10 +86,10 @@ describe('broker membership', () => {
   it('does not revive an expired lease when a controller reports a longer session timeout', () => {
     const state = registered();
     respond(state, 0, 10, { ...renewal, sessionMs: 500 });
-    stepMembership(state, { kind: 'tick', nowMs: 1000 });
+    stepMembership(state, { kind: 'timer', nowMs: 1000 });
     // The controller fenced the broker, then restarted with a different timeout.
     respond(state, 1000, 1010, { ...renewal, isActive: false, renewsLease: false });
-    stepMembership(state, { kind: 'tick', nowMs: 1020 });
+    stepMembership(state, { kind: 'timer', nowMs: 1020 });
     expect(state.isLeaseHeld).toBe(false);
     respond(state, 1100, 1110, { ...renewal, revision: revision(30) });
     expect(state.isLeaseHeld).toBe(false);
@@ -99,11 +99,11 @@ describe('broker membership', () => {
     const state = registered();
     respond(state, 100, 1900);
     expect(state.isLeaseHeld).toBe(true);
-    expect(stepMembership(state, { kind: 'tick', nowMs: 2099 })).not.toContainEqual({
+    expect(stepMembership(state, { kind: 'timer', nowMs: 2099 })).not.toContainEqual({
       kind: 'lease',
       isHeld: false,
     });
-    expect(stepMembership(state, { kind: 'tick', nowMs: 2100 })).toContainEqual({
+    expect(stepMembership(state, { kind: 'timer', nowMs: 2100 })).toContainEqual({
       kind: 'lease',
       isHeld: false,
     });
@@ -140,7 +140,7 @@ describe('broker membership', () => {
       const granted = { brokerEpoch: brokerEpoch(7), revision: revision(7) };
       stepMembership(state, { kind: 'registered', from: one, ...granted });
       for (let nowMs = 0; nowMs < 1_000; nowMs = dueAt(state)) {
-        expect(stepMembership(state, { kind: 'tick', nowMs })).toMatchObject([
+        expect(stepMembership(state, { kind: 'timer', nowMs })).toMatchObject([
           { kind: 'heartbeat' },
         ]);
         respond(state, nowMs, nowMs + 10, { ...renewal, sessionMs: controllerSessionMs });
@@ -151,13 +151,13 @@ describe('broker membership', () => {
 
   it('acts on its timers exactly at the time that dueAt predicts', () => {
     const state = registered();
-    stepMembership(state, { kind: 'tick', nowMs: 0 });
+    stepMembership(state, { kind: 'timer', nowMs: 0 });
     respond(state, 0, 1);
     const done: string[] = [];
     while (state.isLeaseHeld) {
       const due = dueAt(state);
-      expect(stepMembership(state, { kind: 'tick', nowMs: due - 1 })).toEqual([]);
-      done.push(...stepMembership(state, { kind: 'tick', nowMs: due }).map(({ kind }) => kind));
+      expect(stepMembership(state, { kind: 'timer', nowMs: due - 1 })).toEqual([]);
+      done.push(...stepMembership(state, { kind: 'timer', nowMs: due }).map(({ kind }) => kind));
     }
     expect(done).toEqual([...Array<string>(7).fill('heartbeat'), 'lease', 'heartbeat']);
   });
@@ -174,12 +174,12 @@ describe('broker membership', () => {
 
   it('sends the next registration to a controller that announced it is active', () => {
     const state = unregistered();
-    expect(stepMembership(state, { kind: 'tick', nowMs: 0 })).toEqual([
+    expect(stepMembership(state, { kind: 'timer', nowMs: 0 })).toEqual([
       { kind: 'register', at: one },
     ]);
     stepMembership(state, { kind: 'registration-failed', from: one, superseded: false });
     stepMembership(state, { kind: 'became-active', controller: three, term: term(2) });
-    expect(stepMembership(state, { kind: 'tick', nowMs: 1_000 })).toEqual([
+    expect(stepMembership(state, { kind: 'timer', nowMs: 1_000 })).toEqual([
       { kind: 'register', at: three },
     ]);
     expect(state.active).toBeUndefined();
@@ -201,7 +201,7 @@ describe('broker membership', () => {
   it('expires the broker lease before sending a heartbeat after a stall', () => {
     const state = registered();
     respond(state, 0, 10);
-    const effects = stepMembership(state, { kind: 'tick', nowMs: 60_000 });
+    const effects = stepMembership(state, { kind: 'timer', nowMs: 60_000 });
     expect(effects.map((effect) => effect.kind)).toEqual(['lease', 'heartbeat']);
   });
 
@@ -229,7 +229,7 @@ describe('broker membership', () => {
 
   it('heartbeats faster during a controlled shutdown', () => {
     const state = registered();
-    stepMembership(state, { kind: 'tick', nowMs: 0 });
+    stepMembership(state, { kind: 'timer', nowMs: 0 });
     respond(state, 0, 10);
     expect(dueAt(state)).toBe(250);
     stepMembership(state, { kind: 'stop', nowMs: 20 });
@@ -241,7 +241,7 @@ describe('broker membership', () => {
     const state = registered();
     respond(state, 0, 1);
     stepMembership(state, { kind: 'stop', nowMs: 2 });
-    expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
+    expect(stepMembership(state, { kind: 'timer', nowMs: 60_000 })).toEqual([
       { kind: 'lease', isHeld: false },
       { kind: 'may-stop', forcedBy: 'no-controller' },
     ]);
@@ -250,7 +250,7 @@ describe('broker membership', () => {
   it('skips the controlled shutdown if the broker lease has already expired', () => {
     const state = registered();
     respond(state, 0, 1);
-    stepMembership(state, { kind: 'tick', nowMs: 60_000 });
+    stepMembership(state, { kind: 'timer', nowMs: 60_000 });
     expect(stepMembership(state, { kind: 'stop', nowMs: 60_000 })).toEqual([
       { kind: 'may-stop', forcedBy: 'no-controller' },
     ]);
@@ -262,7 +262,7 @@ describe('broker membership', () => {
     expect(stepMembership(state, { kind: 'stop', nowMs: 2 })).toEqual([
       { kind: 'heartbeat', wantsShutdown: true },
     ]);
-    expect(stepMembership(state, { kind: 'tick', nowMs: 60_000 })).toEqual([
+    expect(stepMembership(state, { kind: 'timer', nowMs: 60_000 })).toEqual([
       { kind: 'may-stop', forcedBy: 'no-controller' },
     ]);
   });
@@ -284,6 +284,6 @@ describe('broker membership', () => {
       { kind: 'superseded' },
       { kind: 'may-stop' },
     ]);
-    expect(stepMembership(state, { kind: 'tick', nowMs: 2 })).toEqual([]);
+    expect(stepMembership(state, { kind: 'timer', nowMs: 2 })).toEqual([]);
   });
 });

@@ -75,7 +75,7 @@ class LeaseSimulation {
   act(): void {
     const roll = this.#random.below(100);
     if (roll < 40) this.#advance(this.#random.below(200));
-    else if (roll < 60) this.#step({ kind: 'tick', nowMs: this.#nowMs });
+    else if (roll < 60) this.#step({ kind: 'timer', nowMs: this.#nowMs });
     else if (roll < 88) this.#deliver();
     else if (roll < 93)
       this.#step({ kind: 'applied', revision: revision(this.#fences), nowMs: this.#nowMs });
@@ -98,9 +98,9 @@ class LeaseSimulation {
     }
   }
 
-  /** Checks that the broker's very next tick finds the lease expired. */
+  /** Checks that the broker's very next timer input finds the lease expired. */
   #fence(): void {
-    this.#step({ kind: 'tick', nowMs: this.#nowMs });
+    this.#step({ kind: 'timer', nowMs: this.#nowMs });
     if (this.#broker.isLeaseHeld) {
       throw new Violation(
         `S25 a lease is held until ${this.#broker.leaseUntilMs}, and the session has ended`,

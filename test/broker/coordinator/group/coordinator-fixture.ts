@@ -98,11 +98,11 @@ export async function loadCoordinator(
     await Promise.allSettled([response, time.advance(1).then(() => log.acknowledge())]);
     return response;
   };
-  /** Ticks the coordinator and commits its writes, as the runtime would. */
+  /** Fires the coordinator's timer and commits its writes, as the runtime would. */
   const runFor = async (ms: number): Promise<void> => {
     for (let left = ms; left > 0; left -= 200) {
       await time.advance(200);
-      coordinator.tick();
+      coordinator.onTimer();
       log.acknowledge();
     }
   };

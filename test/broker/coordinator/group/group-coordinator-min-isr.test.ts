@@ -23,12 +23,12 @@ describe('group coordinator with its __groups partition below min ISR', () => {
     for (let ms = 0; ms < 3_000; ms += 200) {
       coordinator.heartbeat('g', 'm1');
       await time.advance(200);
-      coordinator.tick();
+      coordinator.onTimer();
     }
     expect(log.batches.length).toBe(1);
     expect(connection.ended).toBeUndefined();
     log.isWritable = true;
-    coordinator.tick();
+    coordinator.onTimer();
     const committing = coordinator.commit('g', commitRequest('m1', 1, 7));
     await time.advance(1);
     log.acknowledge();
@@ -50,14 +50,14 @@ describe('group coordinator with its __groups partition below min ISR', () => {
     const owned = { memberId: 'm1', generation: 2, partitions: new Set<PartitionKey>() };
     expect(coordinator.reportOwned('g', owned)).toBe(false);
     coordinator.leave('g', 'm2');
-    coordinator.tick();
+    coordinator.onTimer();
     await time.advance(1);
     expect([log.batches.length, leaving.ended, staying.ended]).toEqual([2, undefined, undefined]);
     log.isWritable = true;
     expect(coordinator.reportOwned('g', owned)).toBe(true);
     await settled();
     expect(leaving.assignments.at(-1)?.[1]).toBe(2);
-    coordinator.tick();
+    coordinator.onTimer();
     await settled();
     expect(leaving.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
     expect(staying.assignments.at(-1)?.[1]).toBe(4);
@@ -144,7 +144,7 @@ describe('group coordinator with its __groups partition below min ISR', () => {
     coordinator.leave('g', 'm1');
     coordinator.heartbeat('g', 'm1');
     log.isWritable = true;
-    coordinator.tick();
+    coordinator.onTimer();
     await time.advance(1);
     log.acknowledge();
     expect(staying.assignments.at(-1)?.[1]).toBe(4);

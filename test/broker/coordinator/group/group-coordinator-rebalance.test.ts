@@ -71,9 +71,9 @@ describe('group coordinator under a write backlog', () => {
     return fixture;
   }
 
-  /** The size of each member's target assignment after the next tick. */
+  /** The size of each member's target assignment after the next timer. */
   async function targets({ time, log, coordinator }: Fixture): Promise<number[] | undefined> {
-    coordinator.tick();
+    coordinator.onTimer();
     const reading = coordinator.read('g', (state) => state && [...state.members.values()]);
     await time.advance(1);
     log.acknowledge();

@@ -64,7 +64,7 @@ describe('the work of a group coordinator in one tick', () => {
     const { coordinator, time, members, runFor } = await coordinatorWithGroups(300);
     await runFor(9_600);
     await time.advance(400);
-    coordinator.tick();
+    coordinator.onTimer();
     coordinator.heartbeat('g299', 'm');
     await time.advance(1);
     expect(members()).toHaveLength(1);

@@ -113,7 +113,7 @@ describe('group coordinator for one __groups partition', () => {
     for (let ms = 0; ms < 3_000; ms += 200) {
       coordinator.heartbeat('g', 'm2');
       await time.advance(200);
-      coordinator.tick();
+      coordinator.onTimer();
       log.acknowledge();
     }
     expect(silent.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
@@ -182,15 +182,15 @@ describe('group coordinator for one __groups partition', () => {
     const { time, log, coordinator } = await loadCoordinator();
     const connection = new FakeConnection();
     coordinator.join('g', joinRequest('m1', ['a']), connection);
-    const tickAfter = async (ms: number): Promise<void> => {
+    const timerAfter = async (ms: number): Promise<void> => {
       await time.advance(ms);
-      coordinator.tick();
+      coordinator.onTimer();
       log.acknowledge();
     };
-    await tickAfter(100);
-    await tickAfter(60_000);
+    await timerAfter(100);
+    await timerAfter(60_000);
     expect(connection.ended).toBeUndefined();
-    for (let at = 0; at < 11; at++) await tickAfter(1_000);
+    for (let at = 0; at < 11; at++) await timerAfter(1_000);
     expect(connection.ended).toMatchObject({ code: 'UNKNOWN_MEMBER' });
   });
 
@@ -309,7 +309,7 @@ describe('group coordinator for one __groups partition', () => {
     await time.advance(1);
     expect(log.batches).toHaveLength(1);
     log.isWritable = true;
-    coordinator.tick();
+    coordinator.onTimer();
     await time.advance(1);
     log.acknowledge();
     expect(connection.assignments.at(-1)).toEqual([2, 2]);

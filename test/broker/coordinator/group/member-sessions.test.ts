@@ -16,7 +16,7 @@ describe('member reconnection', () => {
     coordinator.join('g', joinRequest('m2', ['a']), other);
     coordinator.disconnected('g', 'm1', broken);
     await time.advance(reconnectGraceMs);
-    coordinator.tick();
+    coordinator.onTimer();
     coordinator.join('g', joinRequest('m1', ['a']), again);
     await time.advance(1);
     log.acknowledge();
@@ -32,7 +32,7 @@ describe('member reconnection', () => {
     coordinator.disconnected('g', 'm1', old);
     await time.advance(reconnectGraceMs);
     log.acknowledge();
-    coordinator.tick();
+    coordinator.onTimer();
     expect(old).toMatchObject({ assignments: [], ended: { code: 'CANCELLED' } });
     expect(fresh).toMatchObject({ assignments: [[1, 4]], ended: undefined });
   });
@@ -49,7 +49,7 @@ describe('member reconnection', () => {
     const connection = new FakeConnection();
     coordinator.join('g', joinRequest('m2', ['a']), connection);
     await time.advance(1_001);
-    coordinator.tick();
+    coordinator.onTimer();
     await time.advance(1);
     log.acknowledge();
     expect(connection.assignments.map(([, held]) => held)).toEqual([0, 4]);
@@ -98,7 +98,7 @@ describe('static members', () => {
     const rejoin = () => coordinator.join('g', staticJoin('new', 6), new FakeConnection());
     expect(rejoin).toThrow(retryMessage);
     await time.advance(sessionTimeoutMs);
-    coordinator.tick();
+    coordinator.onTimer();
     expect(rejoin).not.toThrow();
   });
 });

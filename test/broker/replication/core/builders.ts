@@ -182,8 +182,8 @@ export function produce(state: PartitionState, overrides: Partial<Produce> = {})
   });
 }
 
-export function tick(state: PartitionState, nowMs: number, ableToServeMs = nowMs): Effect[] {
-  return applyInput(state, { kind: 'tick', nowMs, ableToServeMs });
+export function fireTimer(state: PartitionState, nowMs: number, ableToServeMs = nowMs): Effect[] {
+  return applyInput(state, { kind: 'timer', nowMs, ableToServeMs });
 }
 
 /** The replies among some effects, as `token code outcome` or `token acked`. */

@@ -1,7 +1,7 @@
 /** In these tests, node 3 is outside the ISR while records keep arriving. */
 import { describe, expect, it } from 'vitest';
 import { joinWindowMs } from '../../../../broker/replication/core/joining.ts';
-import { needsTicks } from '../../../../broker/replication/core/leader.ts';
+import { needsTimer } from '../../../../broker/replication/core/leader.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import {
@@ -14,13 +14,13 @@ import {
   applyInput,
   close,
   effectsOfKind,
+  fireTimer,
   leader,
   metadata,
   nodes,
   produce,
   report,
   stored,
-  tick,
 } from './builders.ts';
 
 /** Appends one record, which both ISR members store. */
@@ -35,10 +35,10 @@ function chasing(tookMs: number): PartitionState {
   const state = leader({ isr: nodes(1, 2) });
   write(state);
   report(state, 3, 0);
-  tick(state, 0);
+  fireTimer(state, 0);
   write(state);
   report(state, 3, 1);
-  tick(state, tookMs);
+  fireTimer(state, tookMs);
   return state;
 }
 
@@ -75,7 +75,7 @@ describe('leader adding a follower to the ISR', () => {
 
   it('does not hold back the high watermark for a follower still below an earlier high watermark', () => {
     const state = chasing(joinWindowMs);
-    tick(state, joinWindowMs + 10, 10);
+    fireTimer(state, joinWindowMs + 10, 10);
     write(state);
     expect(state.watermark).toBe(3);
   });
@@ -84,7 +84,7 @@ describe('leader adding a follower to the ISR', () => {
     const state = chasing(joinWindowMs);
     write(state);
     report(state, 3, 2);
-    tick(state, joinWindowMs + 10, 10);
+    fireTimer(state, joinWindowMs + 10, 10);
     write(state);
     expect(state.watermark).toBe(3);
   });
@@ -98,11 +98,11 @@ describe('leader adding a follower to the ISR', () => {
   it('holds back the high watermark only once, briefly, for a follower that stalls', () => {
     const state = chasing(10);
     write(state);
-    tick(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
-    expect([state.watermark, needsTicks(state)]).toEqual([2, true]);
-    tick(state, 10 + joinWindowMs, 1);
+    fireTimer(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
+    expect([state.watermark, needsTimer(state)]).toEqual([2, true]);
+    fireTimer(state, 10 + joinWindowMs, 1);
     expect(state.watermark).toBe(3);
-    tick(state, 20 + joinWindowMs, 10);
+    fireTimer(state, 20 + joinWindowMs, 10);
     write(state);
     expect(state.watermark).toBe(4);
   });
@@ -112,11 +112,11 @@ describe('leader adding a follower to the ISR', () => {
     expect(effectsOfKind(produce(state, { acks: 'semi-sync' }), 'propose')).toHaveLength(1);
     write(state);
     report(state, 3, 2);
-    tick(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
+    fireTimer(state, 10 + joinWindowMs - 1, joinWindowMs - 1);
     expect(state.watermark).toBe(2);
-    tick(state, 10 + joinWindowMs, 1);
+    fireTimer(state, 10 + joinWindowMs, 1);
     expect(state.watermark).toBe(4);
-    tick(state, 20 + joinWindowMs, 10);
+    fireTimer(state, 20 + joinWindowMs, 10);
     write(state);
     expect(state.watermark).toBe(5);
   });
@@ -161,7 +161,7 @@ describe('leader adding a follower to the ISR', () => {
     expect(effectsOfKind(report(3, 0), 'propose')).toEqual([]);
     report(3, 2);
     const [proposed] = effectsOfKind(
-      applyInput(state, { kind: 'tick', nowMs: 10, ableToServeMs: 10 }),
+      applyInput(state, { kind: 'timer', nowMs: 10, ableToServeMs: 10 }),
       'propose',
     );
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2, 3]);

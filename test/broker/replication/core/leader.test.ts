@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { needsTicks } from '../../../../broker/replication/core/leader.ts';
+import { needsTimer } from '../../../../broker/replication/core/leader.ts';
 import type { PartitionState } from '../../../../broker/replication/core/state.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
@@ -8,6 +8,7 @@ import {
   close,
   committed,
   effectsOfKind,
+  fireTimer,
   follower,
   leader,
   metadata,
@@ -19,7 +20,6 @@ import {
   report,
   respondToProposal,
   stored,
-  tick,
 } from './builders.ts';
 
 const leaderless = metadata({
@@ -66,7 +66,7 @@ describe('leader high watermark', () => {
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    const again = effectsOfKind(tick(state, 1_000, 0), 'propose');
+    const again = effectsOfKind(fireTimer(state, 1_000, 0), 'propose');
     expect(again.map(({ proposal }) => proposal.proposal)).toEqual([2]);
     const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
     const reaffirmed = respondToProposal(state, response);
@@ -127,15 +127,15 @@ describe('leader acknowledgements', () => {
     const state = leader();
     produce(state, { token: 1, acks: 'all' });
     produce(state, { token: 2, acks: 'semi-sync' });
-    expect(replies(tick(state, 1_000, 0))).toEqual(['2 SEMI_SYNC_TIMEOUT maybe-written']);
-    expect(replies(tick(state, 30_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
+    expect(replies(fireTimer(state, 1_000, 0))).toEqual(['2 SEMI_SYNC_TIMEOUT maybe-written']);
+    expect(replies(fireTimer(state, 30_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
   });
 
   it('marks acks=semi-sync writes as fallbacks from the timeout until followers catch up', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) }, { semiSyncOnTimeout: 'degrade' });
     produce(state, { token: 1, acks: 'semi-sync' });
     stored(state, 1);
-    expect(replies(tick(state, 1_000, 0))).toEqual(['1 acked fallback']);
+    expect(replies(fireTimer(state, 1_000, 0))).toEqual(['1 acked fallback']);
     produce(state, { token: 2, acks: 'semi-sync' });
     expect(replies(stored(state, 2))).toEqual(['2 acked fallback']);
     report(state, 2, 2);
@@ -161,7 +161,7 @@ describe('leader acknowledgements', () => {
     produce(state, { token: 1, deadlineMs: 1_000 });
     // Ten requests: each may hold 20,000 writes to one partition.
     for (let token = 2; token <= 200_000; token++) produce(state, { token });
-    expect(replies(tick(state, 1_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
+    expect(replies(fireTimer(state, 1_000, 0))).toEqual(['1 ACK_TIMEOUT maybe-written']);
   });
 });
 
@@ -209,12 +209,12 @@ describe('leader lag tracking', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
-    tick(state, 0, 0);
+    fireTimer(state, 0, 0);
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    expect(effectsOfKind(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
-    const [proposed] = effectsOfKind(tick(state, 6_000, 2_000), 'propose');
+    expect(effectsOfKind(fireTimer(state, 4_000, 4_000), 'propose')).toEqual([]);
+    const [proposed] = effectsOfKind(fireTimer(state, 6_000, 2_000), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2]);
   });
 
@@ -222,12 +222,12 @@ describe('leader lag tracking', () => {
     const state = leader({}, { minInsyncReplicas: 3 });
     report(state, 2, 0);
     report(state, 3, 0);
-    tick(state, 0, 0);
+    fireTimer(state, 0, 0);
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    tick(state, 4_000, 4_000);
-    expect(effectsOfKind(tick(state, 6_000, 2_000), 'propose')).toHaveLength(1);
+    fireTimer(state, 4_000, 4_000);
+    expect(effectsOfKind(fireTimer(state, 6_000, 2_000), 'propose')).toHaveLength(1);
     const shrunk = metadata(
       { isr: nodes(1, 2), partitionEpoch: partitionEpoch(2) },
       { minInsyncReplicas: 3 },
@@ -235,7 +235,7 @@ describe('leader lag tracking', () => {
     expect(
       effectsOfKind(applyInput(state, { kind: 'metadata', metadata: shrunk }), 'propose'),
     ).toEqual([]);
-    expect(effectsOfKind(tick(state, 7_000, 1_000), 'propose')).toEqual([]);
+    expect(effectsOfKind(fireTimer(state, 7_000, 1_000), 'propose')).toEqual([]);
     const [joined] = effectsOfKind(report(state, 3, 1), 'propose');
     expect(joined?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2, 3]);
   });
@@ -244,18 +244,18 @@ describe('leader lag tracking', () => {
     const state = leader();
     produce(state);
     stored(state, 1);
-    expect(effectsOfKind(tick(state, 60_000, 10), 'propose')).toEqual([]);
+    expect(effectsOfKind(fireTimer(state, 60_000, 10), 'propose')).toEqual([]);
   });
 
   it('proposes to remove a disconnected follower from an idle partition', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
-    tick(state, 0, 0);
+    fireTimer(state, 0, 0);
     close(state, 3);
-    expect(needsTicks(state)).toBe(true);
-    expect(effectsOfKind(tick(state, 4_000, 4_000), 'propose')).toEqual([]);
-    const [proposed] = effectsOfKind(tick(state, 6_000, 2_000), 'propose');
+    expect(needsTimer(state)).toBe(true);
+    expect(effectsOfKind(fireTimer(state, 4_000, 4_000), 'propose')).toEqual([]);
+    const [proposed] = effectsOfKind(fireTimer(state, 6_000, 2_000), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1, 2]);
   });
 
@@ -263,26 +263,26 @@ describe('leader lag tracking', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
-    tick(state, 0, 0);
+    fireTimer(state, 0, 0);
     close(state, 3);
-    tick(state, 4_000, 4_000);
+    fireTimer(state, 4_000, 4_000);
     open(state, 3, 2);
     report(state, 3, 0, 2);
-    expect(effectsOfKind(tick(state, 6_000, 2_000), 'propose')).toEqual([]);
-    expect(needsTicks(state)).toBe(false);
+    expect(effectsOfKind(fireTimer(state, 6_000, 2_000), 'propose')).toEqual([]);
+    expect(needsTimer(state)).toBe(false);
   });
 
   it('needs no timer while the partition is idle', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
-    expect(needsTicks(state)).toBe(false);
+    expect(needsTimer(state)).toBe(false);
     produce(state);
-    expect(needsTicks(state)).toBe(true);
+    expect(needsTimer(state)).toBe(true);
   });
 });
 
-describe('needsTicks (whether a replica needs its periodic timer)', () => {
+describe('needsTimer (whether a replica needs its periodic timer)', () => {
   /** A write that the follower has stored but the leader has not. */
   function write(state: PartitionState, acks: 'leader' | 'all'): void {
     produce(state, { acks });
@@ -305,13 +305,13 @@ describe('needsTicks (whether a replica needs its periodic timer)', () => {
   ])('is true with %s', (_what, begin) => {
     const state = leader({ isr: nodes(1, 2) }, {}, [2]);
     report(state, 2, 0);
-    expect(needsTicks(state)).toBe(false);
+    expect(needsTimer(state)).toBe(false);
     begin(state);
-    expect(needsTicks(state)).toBe(true);
+    expect(needsTimer(state)).toBe(true);
   });
 
   it('is false on a follower', () => {
-    expect(needsTicks(follower(3))).toBe(false);
+    expect(needsTimer(follower(3))).toBe(false);
   });
 
   it('is false for a disconnected follower outside the ISR, until it reconnects', () => {
@@ -319,12 +319,12 @@ describe('needsTicks (whether a replica needs its periodic timer)', () => {
     report(state, 2, 0);
     report(state, 3, 0);
     close(state, 3);
-    expect(needsTicks(state)).toBe(true);
+    expect(needsTimer(state)).toBe(true);
     const shrunk = metadata({ isr: nodes(1, 2), partitionEpoch: partitionEpoch(2) });
     applyInput(state, { kind: 'metadata', metadata: shrunk });
-    expect(needsTicks(state)).toBe(false);
+    expect(needsTimer(state)).toBe(false);
     open(state, 3, 2);
-    expect(needsTicks(state)).toBe(true);
+    expect(needsTimer(state)).toBe(true);
     expect(effectsOfKind(report(state, 3, 0, 2), 'propose')).toHaveLength(1);
   });
 });

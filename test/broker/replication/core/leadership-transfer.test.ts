@@ -17,6 +17,7 @@ import {
   close,
   committed,
   effectsOfKind,
+  fireTimer,
   leader,
   metadata,
   nodes,
@@ -26,7 +27,6 @@ import {
   report,
   respondToProposal,
   stored,
-  tick,
 } from './builders.ts';
 
 describe('planned leadership transfer', () => {
@@ -64,25 +64,25 @@ describe('planned leadership transfer', () => {
 
   it('rejects appends until the deadline', () => {
     const state = startTransfer();
-    tick(state, 499);
+    fireTimer(state, 499);
     expect(replies(produce(state))).toEqual(held);
-    tick(state, 500, 1);
+    fireTimer(state, 500, 1);
     expect(effectsOfKind(produce(state), 'append')).toHaveLength(1);
   });
 
   it('keeps the deadline if the successor caught up quickly', () => {
     const state = startTransfer();
-    tick(state, slowSuccessorMs - 1);
+    fireTimer(state, slowSuccessorMs - 1);
     report(state, 2, 1);
-    tick(state, 500, 1);
+    fireTimer(state, 500, 1);
     expect(effectsOfKind(produce(state, { acks: 'all' }), 'append')).toHaveLength(1);
   });
 
   it('extends the deadline if the successor was slow to catch up', () => {
     const state = startTransfer();
-    tick(state, slowSuccessorMs);
+    fireTimer(state, slowSuccessorMs);
     report(state, 2, 1);
-    tick(state, 499 + electionGraceMs);
+    fireTimer(state, 499 + electionGraceMs);
     expect(replies(produce(state, { acks: 'all' }))).toEqual(held);
   });
 
@@ -95,7 +95,7 @@ describe('planned leadership transfer', () => {
   it('rejects acks=leader writes once the target may have taken over', () => {
     const state = startTransfer();
     report(state, 2, 1);
-    tick(state, 500);
+    fireTimer(state, 500);
     expect(replies(produce(state, { acks: 'leader' }))).toEqual(held);
     expect(effectsOfKind(produce(state, { acks: 'all' }), 'append')).toHaveLength(1);
     applyInput(state, { kind: 'transfer-cancelled' });
@@ -119,7 +119,7 @@ describe('a leader that its followers cannot reach', () => {
    */
   function disconnectFollowers(state: PartitionState): number | undefined {
     for (const follower of [2, 3]) close(state, follower);
-    const [shrink] = effectsOfKind(tick(state, 5_001), 'propose');
+    const [shrink] = effectsOfKind(fireTimer(state, 5_001), 'propose');
     expect(shrink?.proposal.isr).toMatchObject([{ nodeId: 1 }]);
     return shrink?.proposal.offeredTo;
   }
@@ -165,7 +165,7 @@ describe('a leader that its followers cannot reach', () => {
     disconnectFollowers(state);
     respondToProposal(state, { kind: 'unknown' });
     open(state, 3, 2);
-    const [again] = effectsOfKind(tick(state, 9_000, 3_999), 'propose');
+    const [again] = effectsOfKind(fireTimer(state, 9_000, 3_999), 'propose');
     expect(again?.proposal).toMatchObject({ offeredTo: undefined });
     respondToProposal(state, { kind: 'rejected', partitionEpoch: partitionEpoch(2) });
     const write = { acks: 'leader' } as const;
@@ -238,7 +238,7 @@ describe('a leader that its followers cannot reach', () => {
           if (getsResponse) report(state, follower, 1, stream);
         }
       }
-      const effects = tick(state, 5_001);
+      const effects = fireTimer(state, 5_001);
       expect(effectsOfKind(effects, 'propose')).toMatchObject([{ proposal: { offeredTo: 2 } }]);
       expect(effectsOfKind(effects, 'event')[0]?.event).toMatchObject({
         details: [{ storedEnd: 1 }, { storedEnd: 1 }],
@@ -256,7 +256,7 @@ describe('a leader that its followers cannot reach', () => {
     produce(state);
     for (const follower of [2, 3]) reconnect(state, follower, 2);
     arrange(state);
-    expect(effectsOfKind(tick(state, 5_001), 'propose')).toMatchObject([
+    expect(effectsOfKind(fireTimer(state, 5_001), 'propose')).toMatchObject([
       { proposal: { isr: [{ nodeId: 1 }], offeredTo: undefined } },
     ]);
   });

@@ -6,6 +6,7 @@ import {
   applyInput,
   committed,
   effectsOfKind,
+  fireTimer,
   leader,
   nodes,
   produce,
@@ -13,7 +14,6 @@ import {
   replies,
   report,
   stored,
-  tick,
 } from './builders.ts';
 
 const receipts = (effects: Effect[]) =>
@@ -90,7 +90,7 @@ describe('leader handling a produce request', () => {
   it('uses the request deadline if it is shorter than the semi-sync timeout', () => {
     const state = leader();
     produce(state, { acks: 'semi-sync', deadlineMs: 300 });
-    expect(replies(tick(state, 300))).toEqual(['1 SEMI_SYNC_TIMEOUT maybe-written']);
+    expect(replies(fireTimer(state, 300))).toEqual(['1 SEMI_SYNC_TIMEOUT maybe-written']);
   });
 
   it('rejects a write as not-written on a stopped replica', () => {

@@ -17,6 +17,7 @@ import {
   committed,
   effectsOfKind,
   events,
+  fireTimer,
   follower,
   leader,
   metadata,
@@ -26,7 +27,6 @@ import {
   replica,
   report,
   stored,
-  tick,
 } from './builders.ts';
 
 describe('leader handling follower streams', () => {
@@ -125,7 +125,7 @@ describe('leader handling follower streams', () => {
     const proposed = (logStart: number) => {
       const ends = { logStart: offset(logStart), logEnd: offset(8), storedEnd: offset(8) };
       applyInput(state, { kind: 'follower-reported', ...ofThird, ...ends });
-      return effectsOfKind(tick(state, 0), 'propose');
+      return effectsOfKind(fireTimer(state, 0), 'propose');
     };
     expect(proposed(3)).toEqual([]);
     expect(proposed(4)).toHaveLength(1);

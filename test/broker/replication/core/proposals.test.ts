@@ -10,6 +10,7 @@ import {
   committed,
   effectsOfKind,
   events,
+  fireTimer,
   leader,
   metadata,
   nodes,
@@ -18,7 +19,6 @@ import {
   report,
   respondToProposal,
   stored,
-  tick,
 } from './builders.ts';
 
 const proposals = (effects: Effect[]) =>
@@ -39,11 +39,11 @@ function lagging(): PartitionState {
   const state = leader();
   produce(state, { acks: 'none' });
   report(state, 3, 1);
-  tick(state, 0);
+  fireTimer(state, 0);
   produce(state, { acks: 'none' });
   stored(state, 2);
   report(state, 2, 2);
-  expect(proposals(tick(state, 5_000))).toEqual([]);
+  expect(proposals(fireTimer(state, 5_000))).toEqual([]);
   return state;
 }
 
@@ -56,7 +56,7 @@ function removedWith(lateMs: number): number | undefined {
     produce(state, { acks: 'none' });
     report(state, 2, written);
     report(state, 3, Math.max(0, written - lateMs / 100));
-    const [event] = events(tick(state, written * 100, 100));
+    const [event] = events(fireTimer(state, written * 100, 100));
     if (event?.event === 'isr-shrink-proposed') return event.details[0]?.lagMs;
   }
   return undefined;
@@ -66,25 +66,25 @@ describe('leader requesting ISR changes', () => {
   it.each([
     ['lost', { kind: 'unknown' } as const],
     ['rejected', rejected(1)],
-  ])('retries a %s expansion after a delay, not on every tick', (_how, response) => {
+  ])('retries a %s expansion after a delay, not each time the timer fires', (_how, response) => {
     const state = expanding();
     respondToProposal(state, response);
-    expect(proposals(tick(state, 99))).toEqual([]);
-    expect(proposals(tick(state, 100, 1))).toMatchObject([{ proposal: 2, semiSync: 'keep' }]);
+    expect(proposals(fireTimer(state, 99))).toEqual([]);
+    expect(proposals(fireTimer(state, 100, 1))).toMatchObject([{ proposal: 2, semiSync: 'keep' }]);
   });
 
   it('retries a rejected shrink after a delay', () => {
     const state = lagging();
-    tick(state, 5_001, 1);
+    fireTimer(state, 5_001, 1);
     respondToProposal(state, rejected(1));
-    expect(proposals(tick(state, 5_100, 99))).toEqual([]);
-    expect(proposals(tick(state, 5_101, 1))).toHaveLength(1);
+    expect(proposals(fireTimer(state, 5_100, 99))).toEqual([]);
+    expect(proposals(fireTimer(state, 5_101, 1))).toHaveLength(1);
   });
 
   it('does not accumulate state when a proposal is retried repeatedly', () => {
     const state = lagging();
     for (let second = 6; second < 10; second++) {
-      expect(proposals(tick(state, 1_000 * second, 1_000))).toHaveLength(1);
+      expect(proposals(fireTimer(state, 1_000 * second, 1_000))).toHaveLength(1);
       respondToProposal(state, { kind: 'unknown' });
     }
     expect(state.role).toMatchObject({ pending: { removed: [3], maximalIsr: [1, 2, 3] } });
@@ -96,14 +96,14 @@ describe('leader requesting ISR changes', () => {
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    expect([proposals(tick(state, 200)), state.watermark]).toEqual([[], 0]);
+    expect([proposals(fireTimer(state, 200)), state.watermark]).toEqual([[], 0]);
     close(state, 3);
     applyInput(state, committed(2, { isr: nodes(1, 2) }));
     expect(state.watermark).toBe(1);
   });
 
   it('emits a shrink event with the stored end offset and lag of the removed member', () => {
-    expect(events(tick(lagging(), 5_001, 1))).toEqual([
+    expect(events(fireTimer(lagging(), 5_001, 1))).toEqual([
       {
         event: 'isr-shrink-proposed',
         removed: [3],
@@ -127,7 +127,7 @@ describe('leader requesting ISR changes', () => {
     const state = lagging();
     open(state, 3, 2);
     report(state, 3, 1, 2);
-    expect(proposals(tick(state, 5_001, 1))).toHaveLength(1);
+    expect(proposals(fireTimer(state, 5_001, 1))).toHaveLength(1);
   });
 
   it('keeps a follower in the ISR that is always one write behind', () => {
@@ -136,7 +136,7 @@ describe('leader requesting ISR changes', () => {
       produce(state, { acks: 'none' });
       report(state, 2, second);
       report(state, 3, second - 1);
-      expect(proposals(tick(state, second * 1_000, 1_000))).toEqual([]);
+      expect(proposals(fireTimer(state, second * 1_000, 1_000))).toEqual([]);
     }
   });
 
@@ -152,7 +152,7 @@ describe('leader requesting ISR changes', () => {
     const state = leader({ isr: nodes(1, 2) });
     const sizes = Array.from({ length: 100 }, (_, second) => {
       produce(state, { acks: 'none' });
-      tick(state, second * 1_000, 1_000);
+      fireTimer(state, second * 1_000, 1_000);
       return state.role.kind === 'leader' && state.role.followers.get(nodeId(3))?.samples.length;
     });
     expect([sizes[20], sizes[99]]).toEqual([8, 8]);
@@ -161,11 +161,11 @@ describe('leader requesting ISR changes', () => {
   it('does not count idle time as lag for a caught-up member', () => {
     const state = leader();
     for (const member of [2, 3]) report(state, member, 0);
-    tick(state, 1_000);
-    tick(state, 9_000, 8_000);
+    fireTimer(state, 1_000);
+    fireTimer(state, 9_000, 8_000);
     produce(state, { acks: 'none' });
-    expect(proposals(tick(state, 14_000, 5_000))).toEqual([]);
-    expect(proposals(tick(state, 14_001, 1))).toMatchObject([{ isr: [{ nodeId: 1 }] }]);
+    expect(proposals(fireTimer(state, 14_000, 5_000))).toEqual([]);
+    expect(proposals(fireTimer(state, 14_001, 1))).toMatchObject([{ isr: [{ nodeId: 1 }] }]);
   });
 
   it('emits isr-changed only if the sets have changed', () => {
@@ -182,12 +182,12 @@ describe('reason given for an ISR change', () => {
     const state = leader();
     report(state, 2, 0);
     report(state, 3, 0);
-    tick(state, 0, 0);
+    fireTimer(state, 0, 0);
     produce(state);
     stored(state, 1);
     report(state, 2, 1);
-    tick(state, 4_000, 4_000);
-    const [proposed] = effectsOfKind(tick(state, 6_000, 2_000), 'propose');
+    fireTimer(state, 4_000, 4_000);
+    const [proposed] = effectsOfKind(fireTimer(state, 6_000, 2_000), 'propose');
     if (proposed === undefined) throw new Error('nothing was proposed');
     const { reason, details } = proposalReason(state, proposed.proposal);
     expect(reason).toBe('node 3 has fallen behind');
@@ -201,7 +201,7 @@ describe('reason given for an ISR change', () => {
     const state = leader({ isr: nodes(3, 2, 1) });
     produce(state, { count: 5 });
     report(state, 2, 2);
-    const [proposed] = effectsOfKind(tick(state, 6_000), 'propose');
+    const [proposed] = effectsOfKind(fireTimer(state, 6_000), 'propose');
     if (proposed === undefined) throw new Error('nothing was proposed');
     const { reason, details } = proposalReason(state, proposed.proposal);
     expect(reason).toBe('nodes 2 and 3 have fallen behind');

@@ -8,6 +8,7 @@ import {
   committed,
   effectsOfKind,
   events,
+  fireTimer,
   leader,
   metadata,
   nodes,
@@ -16,7 +17,6 @@ import {
   report,
   respondToProposal,
   stored,
-  tick,
 } from './builders.ts';
 
 describe('acks=semi-sync writes', () => {
@@ -43,8 +43,8 @@ describe('acks=semi-sync writes', () => {
     report(state, 3, 0);
     produce(state, { acks: 'semi-sync', token: 1 });
     stored(state, 1);
-    tick(state, 0, 0);
-    const [proposed] = effectsOfKind(tick(state, 500, 6_000), 'propose');
+    fireTimer(state, 0, 0);
+    const [proposed] = effectsOfKind(fireTimer(state, 500, 6_000), 'propose');
     expect(proposed?.proposal.isr.map((member) => member.nodeId)).toEqual([1]);
     expect(replies(report(state, 2, 1))).toEqual([]);
   });
@@ -69,7 +69,7 @@ describe('acks=semi-sync writes', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 2, 0);
     report(state, 3, 0);
-    const [closing] = effectsOfKind(tick(state, 61_000), 'propose');
+    const [closing] = effectsOfKind(fireTimer(state, 61_000), 'propose');
     expect(closing?.proposal.semiSync).toBe('close');
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
@@ -83,9 +83,9 @@ describe('acks=semi-sync writes', () => {
     const state = leader({ semiSyncMembers: nodes(1, 2, 3) });
     report(state, 2, 0);
     report(state, 3, 0);
-    tick(state, 61_000);
+    fireTimer(state, 61_000);
     respondToProposal(state, { kind: 'unknown' });
-    tick(state, 62_000, 0);
+    fireTimer(state, 62_000, 0);
     const response = { kind: 'rejected', partitionEpoch: partitionEpoch(1) } as const;
     respondToProposal(state, response);
     produce(state, { acks: 'semi-sync' });
@@ -120,7 +120,7 @@ describe('acks=semi-sync writes', () => {
     respondToProposal(state, { kind: 'unknown' });
     // Only two replicas have the record. With k = 3, an election could miss both.
     applyInput(state, withK(3));
-    expect(effectsOfKind(tick(state, 200), 'propose')).toMatchObject([
+    expect(effectsOfKind(fireTimer(state, 200), 'propose')).toMatchObject([
       { proposal: { semiSync: 'settle', semiSyncReplicas: 1 } },
     ]);
   });
@@ -175,12 +175,12 @@ describe('the semi-sync set (replicas that an election must consult)', () => {
   it('is kept for a minute after the last semi-sync write', () => {
     const state = leader(sets);
     for (const member of [2, 3]) report(state, member, 0);
-    tick(state, 50_000);
+    fireTimer(state, 50_000);
     produce(state, { acks: 'semi-sync', nowMs: 50_000 });
     stored(state, 1);
     for (const member of [2, 3]) report(state, member, 1);
-    expect(proposedChanges(tick(state, 110_000, 60_000))).toEqual([]);
-    expect(proposedChanges(tick(state, 110_001, 1))).toEqual(['close']);
+    expect(proposedChanges(fireTimer(state, 110_000, 60_000))).toEqual([]);
+    expect(proposedChanges(fireTimer(state, 110_001, 1))).toEqual(['close']);
   });
 
   it('is not cleared while an ISR member lacks acknowledged records', () => {
@@ -190,7 +190,7 @@ describe('the semi-sync set (replicas that an election must consult)', () => {
     report(state, 2, 1);
     produce(state, { acks: 'semi-sync' });
     report(state, 3, 0);
-    expect(proposedChanges(tick(state, 61_000))).toEqual([]);
+    expect(proposedChanges(fireTimer(state, 61_000))).toEqual([]);
     expect(proposedChanges(report(state, 3, 1))).toEqual(['close']);
   });
 
@@ -202,7 +202,7 @@ describe('the semi-sync set (replicas that an election must consult)', () => {
     );
     stored(state, 1);
     expect(replies(report(state, 2, 1))).toEqual([]);
-    const effects = tick(state, 1_000);
+    const effects = fireTimer(state, 1_000);
     expect([replies(effects), proposedChanges(effects)]).toEqual([
       ['1 SEMI_SYNC_TIMEOUT maybe-written'],
       ['close'],
@@ -254,8 +254,8 @@ describe('falling back from acks=semi-sync to acks=leader', () => {
     produce(state, { token: 2, acks: 'semi-sync', nowMs: 500 });
     produce(state, { token: 3, acks: 'semi-sync', nowMs: 600 });
     stored(state, 2);
-    expect(replies(tick(state, 999))).toEqual([]);
-    expect(replies(tick(state, 1_000, 1))).toEqual(['1 acked fallback', '2 acked fallback']);
+    expect(replies(fireTimer(state, 999))).toEqual([]);
+    expect(replies(fireTimer(state, 1_000, 1))).toEqual(['1 acked fallback', '2 acked fallback']);
     expect(replies(stored(state, 3))).toEqual(['3 acked fallback']);
   });
 
@@ -264,7 +264,7 @@ describe('falling back from acks=semi-sync to acks=leader', () => {
     const state = leader(sets, { semiSyncOnTimeout: 'degrade' });
     produce(state, { acks: 'semi-sync', deadlineMs: 600 });
     stored(state, 1);
-    expect(replies(tick(state, 600))).toEqual([expect.stringContaining('SEMI_SYNC_TIMEOUT')]);
+    expect(replies(fireTimer(state, 600))).toEqual([expect.stringContaining('SEMI_SYNC_TIMEOUT')]);
     produce(state, { token: 2, acks: 'semi-sync', nowMs: 700, deadlineMs: 1_300 });
     stored(state, 2);
     return state;
@@ -272,31 +272,31 @@ describe('falling back from acks=semi-sync to acks=leader', () => {
 
   it('falls back on time even if each request times out sooner', () => {
     const state = afterRequestTimeout();
-    expect(replies(tick(state, 999))).toEqual([]);
-    expect(replies(tick(state, 1_000, 1))).toEqual(['2 acked fallback']);
+    expect(replies(fireTimer(state, 999))).toEqual([]);
+    expect(replies(fireTimer(state, 1_000, 1))).toEqual(['2 acked fallback']);
   });
 
   it('does not fall back early for a timed-out write that has been replicated since', () => {
     const state = afterRequestTimeout();
     report(state, 2, 1);
-    expect(replies(tick(state, 1_000))).toEqual([]);
+    expect(replies(fireTimer(state, 1_000))).toEqual([]);
   });
 
   it('does not fall back because of a slow disk on the leader', () => {
-    expect(tick(waiting(), 1_000)).toEqual([]);
+    expect(fireTimer(waiting(), 1_000)).toEqual([]);
   });
 
   it('does not fall back after the broker lease has expired', () => {
     const state = waiting();
     stored(state, 1);
     applyInput(state, { kind: 'lease', isHeld: false });
-    expect(tick(state, 1_000)).toEqual([]);
+    expect(fireTimer(state, 1_000)).toEqual([]);
   });
 
   it('never falls back for a write that arrives after the topic was configured to fail on timeout', () => {
     const state = waiting();
     stored(state, 1);
-    tick(state, 1_000);
+    fireTimer(state, 1_000);
     expect(isFallingBack(state)).toBe(true);
     applyInput(state, committed(1, sets));
     expect(isFallingBack(state)).toBe(false);
@@ -307,7 +307,7 @@ describe('falling back from acks=semi-sync to acks=leader', () => {
   it('recovers without pending writes once a follower has caught up', () => {
     const state = waiting();
     stored(state, 1);
-    tick(state, 1_000);
+    fireTimer(state, 1_000);
     expect(events(report(state, 2, 0))).toEqual([]);
     expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
   });
@@ -315,7 +315,7 @@ describe('falling back from acks=semi-sync to acks=leader', () => {
   it('waits for a follower again after the unused semi-sync set was cleared', () => {
     const state = waiting();
     stored(state, 1);
-    tick(state, 1_000);
+    fireTimer(state, 1_000);
     applyInput(state, committed(2, { semiSyncMembers: [] }, { semiSyncOnTimeout: 'degrade' }));
     expect(events(report(state, 2, 0))).toEqual([]);
     expect(events(report(state, 2, 1))).toEqual([{ event: 'semi-sync-recovered' }]);
@@ -327,7 +327,7 @@ describe('falling back from acks=semi-sync to acks=leader', () => {
     const state = leader({}, { semiSyncOnTimeout: 'degrade' });
     produce(state, { acks: 'semi-sync' });
     stored(state, 1);
-    tick(state, 1_000);
+    fireTimer(state, 1_000);
     report(state, 2, 1);
     expect(isFallingBack(state)).toBe(true);
   });

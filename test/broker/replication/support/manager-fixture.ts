@@ -36,7 +36,7 @@ export async function createManager(limits: Partial<LogLimits> = {}, world = new
       close() {},
     },
     record: (_: unknown, { event }: { readonly event: string }) => emitted.push(event),
-    requestTicks() {},
+    requestTimer() {},
     checkLease: () => lease.check(),
     logFailed: (_: unknown, { code }: { readonly code: string }) => emitted.push(code),
     fail(error: unknown): void {

@@ -34,7 +34,7 @@ export async function startReplica(
     reassignments: { bytesPerSecond: 0, isThrottled: () => false },
   });
   const node: ReplicaNode = {
-    ...{ clock, streams, record() {}, requestTicks() {}, checkLease() {} },
+    ...{ clock, streams, record() {}, requestTimer() {}, checkLease() {} },
     controller: controller ?? {
       ...{ sendElectionReport() {}, resign() {}, transferReady() {} },
       propose: (_replica, proposal) => void proposals.push(proposal),

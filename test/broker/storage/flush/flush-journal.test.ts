@@ -31,7 +31,7 @@ async function appendRandomly(seed: number): Promise<LogWorld> {
   world.limits = { maxUnstoredBytes: budgetBytes };
   await world.start();
   for (let partition = 0; partition < logCount; partition++) await world.create(partition);
-  for (let tick = 0; tick < 400; tick++) {
+  for (let round = 0; round < 400; round++) {
     for (let count = random.below(8); count > 0; count--) {
       const log = world.log(random.below(logCount));
       log.append([batch({ baseOffset: log.logEndOffset, payload: 100 + random.below(4000) })]);

@@ -99,7 +99,7 @@ describe('Raft step', () => {
             body,
           };
           const steps: Input[] = [
-            { kind: 'tick', now, random: 0.5 },
+            { kind: 'timer', now, random: 0.5 },
             { kind: 'message', message, now, random: 0.5 },
             { kind: 'flushed', last: state.log.last, now, random: 0.5 },
           ];

@@ -21,11 +21,11 @@ function startTransfer() {
   return {
     cluster,
     chunks: () => cluster.messages.filter(isChunk).length,
-    /** Ticks the leader for `times` heartbeat intervals. Five make one election timeout. */
+    /** Runs the leader's timer for `times` heartbeat intervals. Five make one election timeout. */
     beat: (times: number, arrives: (from: number, to: number) => boolean): void => {
       for (let i = 0; i < times; i++) {
         cluster.now += 200;
-        cluster.input(1, { kind: 'tick' });
+        cluster.input(1, { kind: 'timer' });
         cluster.deliver(arrives);
       }
     },

@@ -64,7 +64,7 @@ export function withTiering(swarm: ClusterSwarm, random: SeededRandom): ClusterS
       ...swarm.settings,
     },
     tiering: {
-      tickMs: 100,
+      checkMs: 100,
       objectsPerPage: choose(random, [2, 8]),
       blockCacheBytes: choose(random, [128 * 1024, 4 * 1024 * 1024]),
       orphanGraceMs: choose(random, [50, 200]),
