@@ -16,11 +16,14 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 40
+    timeout-minutes: 90
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # For the check of commit messages.
+          fetch-depth: 0
+      # For the README's test line. The script installs the image's Node for the other parts.
       - uses: actions/setup-node@v4
         with:
           node-version: 20
@@ -33,6 +36,12 @@ jobs:
       - run: .ci/run
         env:
           CHROME_PATH: /usr/bin/google-chrome
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: test-results
+          path: test-results
+          if-no-files-found: ignore
 
   # This job has not run yet. Once it has passed, remove continue-on-error.
   macos:

@@ -1,6 +1,6 @@
 /**
  * Checks that the .proto files are enough to write a client in another language. Skipped if Python
- * or grpcio is unavailable.
+ * or grpcio is unavailable, except in CI.
  */
 import { execFile } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
@@ -24,7 +24,9 @@ it('a Python grpcio client creates a topic, produces plain records and fetches t
   ];
   for (const args of steps) {
     const { code, err } = await run(args);
-    if (code !== 0) context.skip(`Python with grpcio is unavailable: ${args.join(' ')}: ${err}`);
+    const problem = `Python with grpcio is unavailable: ${args.join(' ')}: ${err}`;
+    if (code !== 0 && !process.env['CI']) context.skip(problem);
+    expect(code, problem).toBe(0);
   }
   const out = join(folder, 'contracts');
   mkdirSync(out);

@@ -4,6 +4,7 @@ import { parseToolOptions } from '../support/tool-options.ts';
 import { getHarness, type Harness, harnesses } from './harnesses.ts';
 import { readKills, saveKills, tryKill, type Verdict } from './kills.ts';
 import { mutants } from './mutants.ts';
+import { parseShare, takeShare } from './shares.ts';
 
 /** Node never unloads a module, and the bundles of all mutants do not fit in one heap. */
 const batchSize = 10;
@@ -14,7 +15,9 @@ const usage = `Patches one bug at a time into the product and checks that a test
   npm run mutants -- raft/ watermark   only mutants whose name contains one of these
   npm run mutants -- --list            describe the mutants without running them
   npm run mutants -- --search          find and record seeds for mutants that survive
-  npm run mutants -- --one-in 5        only every fifth mutant
+  npm run mutants -- --share 3/8       only the third of eight shares
+  npm run mutants -- --share auto/8    the share that a hash of the source files selects, as in CI
+  npm run mutants -- --killed-in raft  only mutants with a kill in a harness whose name contains this
   npm run mutants -- --batch 2         only the second batch of ${batchSize} mutants
 
 Options for --search:
@@ -29,7 +32,8 @@ const { values, positionals: filters } = parseToolOptions(usage, {
   options: {
     list: { type: 'boolean', default: false },
     search: { type: 'boolean', default: false },
-    'one-in': { type: 'string', default: '1' },
+    share: { type: 'string', default: '1/1' },
+    'killed-in': { type: 'string' },
     batch: { type: 'string' },
     in: { type: 'string' },
     from: { type: 'string', default: '1' },
@@ -40,30 +44,38 @@ const { values, positionals: filters } = parseToolOptions(usage, {
 await main();
 
 async function main(): Promise<void> {
-  const oneIn = Number(values['one-in']);
-  if (!Number.isInteger(oneIn) || oneIn < 1)
-    throw new Error(`--one-in must be a positive integer, not "${values['one-in']}"`);
-  const selected = mutants
-    .filter(({ name }) => filters.length === 0 || filters.some((filter) => name.includes(filter)))
-    .filter((_, index) => index % oneIn === 0);
+  const share = parseShare(values.share);
+  const shareOption = `--share=${share.number}/${share.count}`;
+  const selected = takeShare(mutants, share).filter(({ name }) => matchesFilters(name));
   if (selected.length === 0)
     throw new Error(`no mutant matches "${filters.join(' ')}". Run "npm run mutants -- --list".`);
+  if (share.count > 1 && values.batch === undefined)
+    console.log(
+      `${selected.length} of ${mutants.length} mutants. To repeat: npm run mutants -- ${shareOption}`,
+    );
   if (values.list) {
     for (const { name, rule, breaks } of selected) printRow(name, `${rule.padEnd(6)} ${breaks}`);
     return;
   }
   const batchCount = Math.ceil(selected.length / batchSize);
-  if (values.batch === undefined && batchCount > 1) return spawnBatches(batchCount);
+  if (values.batch === undefined && batchCount > 1) return spawnBatches(batchCount, shareOption);
   const batch = Number(values.batch ?? 1);
   if (!Number.isInteger(batch) || batch < 1 || batch > batchCount)
     throw new Error(`--batch must be from 1 to ${batchCount}, not "${values.batch}"`);
   await runBatch(selected.slice((batch - 1) * batchSize, batch * batchSize));
 }
 
+function matchesFilters(mutant: string): boolean {
+  const killers = Object.keys(readKills()[mutant] ?? {});
+  const harness = values['killed-in'];
+  if (harness !== undefined && !killers.some((name) => name.includes(harness))) return false;
+  return filters.length === 0 || filters.some((filter) => mutant.includes(filter));
+}
+
 /** Runs this command again for each batch, one process after another. */
-function spawnBatches(count: number): void {
+function spawnBatches(count: number, shareOption: string): void {
   for (let batch = 1; batch <= count; batch++) {
-    const args = [...process.execArgv, ...process.argv.slice(1), `--batch=${batch}`];
+    const args = [...process.execArgv, ...process.argv.slice(1), shareOption, `--batch=${batch}`];
     if (spawnSync(process.execPath, args, { stdio: 'inherit' }).status !== 0) process.exitCode = 1;
   }
   if (process.exitCode === 1) console.log('At least one batch failed; see above.');

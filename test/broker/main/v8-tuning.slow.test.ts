@@ -1,4 +1,4 @@
-/** The V8 flags differ between Node versions, so `.ci/run` also runs this on newer ones. */
+/** The V8 flags differ between Node versions, so `.ci/run` runs this on several. */
 
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
