@@ -6,6 +6,7 @@ import { FuzzFailure, runFuzz } from './runner.ts';
 const usage = `Fuzzes a decoder, a running node or the public API.
 
   npm run fuzz -- TARGET [--seconds S] [--seed N] [--runs R]
+  npm run fuzz -- --list   print the names of all targets
 
 Targets: ${Object.keys(fuzzTargets).join(', ')};
 network: malformed traffic on every port of a real node under load;
@@ -17,8 +18,17 @@ const maxInputMs = 1_000;
 async function main(): Promise<number> {
   const { values, positionals } = parseToolOptions(usage, {
     allowPositionals: true,
-    options: { seconds: { type: 'string' }, seed: { type: 'string' }, runs: { type: 'string' } },
+    options: {
+      seconds: { type: 'string' },
+      seed: { type: 'string' },
+      runs: { type: 'string' },
+      list: { type: 'boolean' },
+    },
   });
+  if (values.list === true) {
+    console.log([...Object.keys(fuzzTargets), 'network', 'calls'].join('\n'));
+    return 0;
+  }
   const load = fuzzTargets[positionals[0] ?? ''];
   const seed = Number(values.seed ?? Date.now() % 1_000_000_000);
   if (positionals[0] === 'network')
