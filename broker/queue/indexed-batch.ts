@@ -1,5 +1,6 @@
 /** Random access to the records of a batch, so that each worker receives only its own. */
 
+import { binarySearch } from '../../proto/model/binary-search.ts';
 import { retainedBytes, totalLength } from '../../proto/model/buffer-retention.ts';
 import { redriveHeaders } from '../../proto/model/delivery.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
@@ -82,13 +83,7 @@ export class IndexedBatch {
   indexFrom(at: Offset): number {
     const delta = Math.max(0, at - this.header.baseOffset);
     if (this.#deltas[delta] === delta) return delta;
-    let [low, high] = [0, this.#deltas.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.offsetAt(middle) < at) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return binarySearch(this.#deltas.length, (index) => this.offsetAt(index) < at);
   }
 
   /** The uncompressed size of a record. */

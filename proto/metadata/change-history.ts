@@ -3,6 +3,7 @@
  * subscriber whose position has been evicted needs a snapshot instead.
  */
 
+import { binarySearch } from '../model/binary-search.ts';
 import { limits } from '../model/limits.ts';
 import type { Revision } from '../model/offset.ts';
 import { Queue } from '../model/queue.ts';
@@ -43,14 +44,8 @@ export class ChangeHistory {
   /** Returns the changes after `revision` in order, or undefined if some were evicted. */
   since(revision: Revision): readonly EncodedChange[] | undefined {
     if (revision < this.#floor) return undefined;
-    let from = 0;
-    let to = this.#changes.length;
-    while (from < to) {
-      const middle = (from + to) >>> 1;
-      const change = this.#changes.at(middle);
-      if (change !== undefined && change.revision <= revision) from = middle + 1;
-      else to = middle;
-    }
-    return this.#changes.slice(from);
+    const changes = this.#changes;
+    const first = binarySearch(changes.length, (at) => (changes.at(at)?.revision ?? 0) <= revision);
+    return changes.slice(first);
   }
 }

@@ -5,6 +5,7 @@
  * Images share their unchanged parts, so each is charged only for the size of its change.
  */
 
+import { binarySearch } from '../model/binary-search.ts';
 import { limits } from '../model/limits.ts';
 import type { Revision } from '../model/offset.ts';
 import { Queue } from '../model/queue.ts';
@@ -49,15 +50,10 @@ export class RecentImages {
 
   /** Returns the image with exactly this revision, if it is buffered. */
   at(revision: Revision): MetadataImage | undefined {
-    let from = 0;
-    let to = this.#entries.length;
-    while (from < to) {
-      const middle = (from + to) >>> 1;
-      const image = this.#entries.at(middle)?.image;
-      if (image === undefined || image.revision > revision) to = middle;
-      else if (image.revision < revision) from = middle + 1;
-      else return image;
-    }
-    return undefined;
+    const imageAt = (index: number) => this.#entries.at(index)?.image;
+    const image = imageAt(
+      binarySearch(this.#entries.length, (at) => (imageAt(at)?.revision ?? 0) < revision),
+    );
+    return image?.revision === revision ? image : undefined;
   }
 }

@@ -10,6 +10,7 @@ import {
   principalPrefix,
   type ResourceType,
 } from '../../../proto/model/acls.ts';
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 import { groupBy } from '../../../proto/model/group-by.ts';
 import { canonicalIpAddress } from '../../../proto/model/host-port.ts';
 
@@ -81,15 +82,9 @@ class NameIndex {
   }
 
   #longestPrefix(name: string): Prefix | undefined {
-    let found: Prefix | undefined;
-    for (let low = 0, high = this.#prefixes.length; low < high; ) {
-      const middle = (low + high) >>> 1;
-      const candidate = this.#prefixes[middle];
-      if (candidate !== undefined && candidate.text <= name) {
-        found = candidate;
-        low = middle + 1;
-      } else high = middle;
-    }
+    const prefixes = this.#prefixes;
+    const after = binarySearch(prefixes.length, (at) => (prefixes[at]?.text ?? '') <= name);
+    let found = after === 0 ? undefined : prefixes[after - 1];
     while (found !== undefined && !name.startsWith(found.text)) found = found.parent;
     return found;
   }

@@ -11,6 +11,7 @@
  * objects they would take eight times the memory, and a third of a second per load or unload.
  */
 
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 import { shrinkToFit } from '../../../proto/model/buffer-retention.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
 
@@ -204,12 +205,5 @@ export class PackedProducerTable {
 
 /** Binary search for the number of IDs below `producerId`. */
 function lowerBound(ids: Float64Array, producerId: number): number {
-  let low = 0;
-  let high = ids.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((ids[middle] ?? 0) < producerId) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(ids.length, (at) => (ids[at] ?? 0) < producerId);
 }

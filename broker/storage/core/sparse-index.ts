@@ -8,6 +8,7 @@
  * To avoid an object per entry, entries are triples in one flat array: offset, byte position, and
  * the largest timestamp before that position.
  */
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 
 /** Bytes of log between two entries: 2,000 entries for a segment of the default size. */
 export const indexIntervalBytes = 64 * 1024;
@@ -141,14 +142,8 @@ export class SparseIndex {
 
   /** Counts the entries that match, by binary search. They must form a prefix. */
   #countWhere(matches: (at: number) => boolean): number {
-    let low = 0;
-    let high = this.#entries.length / fieldsPerEntry;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if (matches(middle * fieldsPerEntry)) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    const length = this.#entries.length / fieldsPerEntry;
+    return binarySearch(length, (index) => matches(index * fieldsPerEntry));
   }
 
   #entry(index: number): IndexEntry | undefined {

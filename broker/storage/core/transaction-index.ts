@@ -6,6 +6,7 @@
  * offset (LSO) is the first offset of the oldest unstable transaction, or else the high watermark.
  */
 
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import {
   isControl,
@@ -160,14 +161,7 @@ export const noAborts = new AbortedRanges([], 0, 0);
 
 /** Binary search for the index of the first transaction whose marker is at or above `from`. */
 export function firstMarkerFrom(ended: readonly EndedTransaction[], from: number): number {
-  let low = 0;
-  let high = ended.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((ended[middle]?.markerOffset ?? 0) < from) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(ended.length, (at) => (ended[at]?.markerOffset ?? 0) < from);
 }
 
 /**

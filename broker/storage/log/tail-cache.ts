@@ -3,6 +3,8 @@
  * consumers never read from disk. All logs share one budget, and batches are evicted in write
  * order. An unwritten batch is never evicted, because it cannot be read from anywhere else.
  */
+
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 import { Queue } from '../../../proto/model/queue.ts';
 import type { LogBatch } from '../segment/segment.ts';
 
@@ -185,13 +187,7 @@ export class LogTail {
   }
 
   #indexOf(from: number): number {
-    let low = 0;
-    let high = this.#entries.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#entries.at(middle)?.endOffset ?? 0) <= from) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    const entries = this.#entries;
+    return binarySearch(entries.length, (at) => (entries.at(at)?.endOffset ?? 0) <= from);
   }
 }

@@ -2,6 +2,8 @@
  * The ordered segments of one loaded log, with their lazily built indexes. Each segment begins at
  * the offset where the previous one ends.
  */
+
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
@@ -113,14 +115,9 @@ export class SegmentSet {
   /** The last segment whose base offset is at or below `at`. */
   floor(at: number): Segment | undefined {
     if (at >= this.#active.baseOffset) return this.#active;
-    let low = 0;
-    let high = this.#sealed.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((this.#sealed[middle]?.baseOffset ?? 0) <= at) low = middle + 1;
-      else high = middle;
-    }
-    return this.#sealed[low - 1];
+    const sealed = this.#sealed;
+    const after = binarySearch(sealed.length, (index) => (sealed[index]?.baseOffset ?? 0) <= at);
+    return sealed[after - 1];
   }
 
   /** Seals the active segment and starts a new one. Returns the previous active segment. */

@@ -6,6 +6,8 @@
  * Sizes keep changing, so it takes twice as much to start balancing as to continue. A cluster that
  * was just balanced is then left alone.
  */
+
+import { binarySearch } from '../../../proto/model/binary-search.ts';
 import { groupBy } from '../../../proto/model/group-by.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { mayMove } from './balance-replicas.ts';
@@ -129,11 +131,6 @@ function isSpareInTopic({ topic, from, to }: Move): boolean {
 
 /** Returns the moves just below and above `bytes`, from a list that is sorted by size. */
 function nearest(sorted: readonly Move[], bytes: number): readonly Move[] {
-  let [low, high] = [0, sorted.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((sorted[middle]?.bytes ?? 0) < bytes) low = middle + 1;
-    else high = middle;
-  }
-  return sorted.slice(Math.max(0, low - 1), low + 1);
+  const above = binarySearch(sorted.length, (at) => (sorted[at]?.bytes ?? 0) < bytes);
+  return sorted.slice(Math.max(0, above - 1), above + 1);
 }

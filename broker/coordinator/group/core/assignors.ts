@@ -7,6 +7,7 @@
  * partitions. Members with the same subscription are therefore handled together, as a cohort.
  */
 
+import { binarySearch } from '../../../../proto/model/binary-search.ts';
 import { groupBy } from '../../../../proto/model/group-by.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
@@ -228,13 +229,7 @@ function sortedIndex<Item>(
   item: Item,
   compare: (a: Item, b: Item) => number,
 ): number {
-  let low = 0;
-  for (let high = list.length; low < high; ) {
-    const middle = (low + high) >>> 1;
-    if (compare(list[middle] ?? item, item) < 0) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return binarySearch(list.length, (at) => compare(list[at] ?? item, item) < 0);
 }
 
 /** The state of the search for moves. */
