@@ -10,6 +10,7 @@ import type { Acl } from '../model/acls.ts';
 import type { TopicPartition } from '../model/ids.ts';
 import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
+import type { SettingDescription } from '../model/setting.ts';
 
 /** The first message of each stream. */
 export interface HelloMessage {
@@ -247,14 +248,7 @@ export interface SessionResponse {
   readonly readOnlyReason: string | null;
 }
 
-export interface SettingView {
-  readonly name: string;
-  readonly value: string;
-  readonly isDefault: boolean;
-  readonly isClusterDefault?: boolean | undefined;
-  readonly caveat?: string | undefined;
-  readonly description: string;
-}
+export type SettingView = SettingDescription;
 
 /** Response of /api/usage. */
 export interface UsageResponse {

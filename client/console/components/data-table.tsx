@@ -22,7 +22,7 @@ export function numberColumn<Row>(
   return { title, value, cell: (row) => (value(row) < 0 ? '–' : format(value(row))) };
 }
 
-interface TableProps<Row> {
+export interface TableProps<Row> {
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly rowKey: (row: Row) => string | number;

@@ -7,16 +7,16 @@ import {
   Action,
   Choice,
   Field,
-  Filter,
   type FormValues,
   PositionFields,
   readPosition,
 } from '../components/forms.tsx';
 import { Loaded, Page, Panel, Pill } from '../components/layout.tsx';
 import { LineChart } from '../components/line-chart.tsx';
+import { ListPage } from '../components/list-page.tsx';
 import { formatCompact, formatDuration, formatGroupLag, plural } from '../core/format.ts';
 import { useResource } from '../requests.ts';
-import { href, queryValue } from '../route.ts';
+import { href } from '../route.ts';
 import { store } from '../store.ts';
 
 const maxLagSamples = 900;
@@ -68,37 +68,17 @@ const previewColumns: readonly Column<ResetStepView>[] = [
 ];
 
 export function GroupsPage() {
-  const filter = queryValue('filter').trim();
-  const resource = useResource<GroupsResponse>(withQuery('/api/groups', { filter }));
   return (
-    <Page title="Groups">
-      <Panel
-        title={resource.data ? plural(resource.data.count, 'consumer group') : 'Consumer groups'}
-        actions={<Filter label="Filter groups" />}
-      >
-        <Loaded resource={resource}>
-          {({ count, groups }) => (
-            <>
-              <DataTable
-                columns={groupColumns}
-                rows={groups}
-                rowKey={({ group }) => group}
-                empty={
-                  filter === ''
-                    ? 'No groups yet. A group appears when its first consumer joins.'
-                    : 'No groups match.'
-                }
-              />
-              {count > groups.length && (
-                <p class="pager muted">
-                  Showing the first {groups.length}. Use the filter to find others.
-                </p>
-              )}
-            </>
-          )}
-        </Loaded>
-      </Panel>
-    </Page>
+    <ListPage
+      title="Groups"
+      noun="consumer group"
+      items="groups"
+      path="/api/groups"
+      rowsOf={({ groups }: GroupsResponse) => groups}
+      columns={groupColumns}
+      rowKey={({ group }) => group}
+      empty="No groups yet. A group appears when its first consumer joins."
+    />
   );
 }
 

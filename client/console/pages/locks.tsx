@@ -7,12 +7,13 @@ import type {
 } from '../../../proto/console/messages.ts';
 import { post, withQuery } from '../api.ts';
 import { type Column, DataTable, numberColumn } from '../components/data-table.tsx';
-import { Action, Filter } from '../components/forms.tsx';
+import { Action } from '../components/forms.tsx';
 import { Loaded, Page, Panel, Pill } from '../components/layout.tsx';
-import { formatDuration, plural } from '../core/format.ts';
+import { ListPage } from '../components/list-page.tsx';
+import { formatDuration } from '../core/format.ts';
 import { formatTime } from '../format-time.ts';
 import { useResource } from '../requests.ts';
-import { href, queryValue } from '../route.ts';
+import { href } from '../route.ts';
 
 const lockColumns: readonly Column<LockRow>[] = [
   { title: 'Name', cell: ({ name }) => <a href={href('locks', name)}>{name}</a> },
@@ -32,37 +33,16 @@ const claimColumns: readonly Column<LockClaimView>[] = [
 ];
 
 export function LocksPage() {
-  const filter = queryValue('filter').trim();
-  const resource = useResource<LocksResponse>(withQuery('/api/locks', { filter }));
   return (
-    <Page title="Locks">
-      <Panel
-        title={resource.data ? plural(resource.data.count, 'lock') : 'Locks'}
-        actions={<Filter label="Filter locks" />}
-      >
-        <Loaded resource={resource}>
-          {({ count, locks }) => (
-            <>
-              <DataTable
-                columns={lockColumns}
-                rows={locks}
-                rowKey={({ name }) => name}
-                empty={
-                  filter === ''
-                    ? 'No locks are held. Try: highwater lock run demo -- sleep 60'
-                    : 'No locks match.'
-                }
-              />
-              {count > locks.length && (
-                <p class="pager muted">
-                  Showing the first {locks.length}. Use the filter to find others.
-                </p>
-              )}
-            </>
-          )}
-        </Loaded>
-      </Panel>
-    </Page>
+    <ListPage
+      title="Locks"
+      noun="lock"
+      path="/api/locks"
+      rowsOf={({ locks }: LocksResponse) => locks}
+      columns={lockColumns}
+      rowKey={({ name }) => name}
+      empty="No locks are held. Try: highwater lock run demo -- sleep 60"
+    />
   );
 }
 

@@ -8,11 +8,12 @@ import type {
 } from '../../../proto/console/messages.ts';
 import { post, withQuery } from '../api.ts';
 import { type Column, DataTable, numberColumn } from '../components/data-table.tsx';
-import { Action, Field, Filter } from '../components/forms.tsx';
+import { Action, Field } from '../components/forms.tsx';
 import { Loaded, Page, Panel, Pill, Tile } from '../components/layout.tsx';
+import { ListPage } from '../components/list-page.tsx';
 import { formatAge, formatCount, formatKnown, plural } from '../core/format.ts';
 import { useResource } from '../requests.ts';
-import { href, queryValue } from '../route.ts';
+import { href } from '../route.ts';
 import { JobsPanel } from './jobs.tsx';
 
 const countColumns: readonly Column<JobCountsView>[] = [
@@ -103,37 +104,16 @@ export function TopicQueues({ topic }: { readonly topic: string }) {
 }
 
 export function QueuesPage() {
-  const filter = queryValue('filter').trim();
-  const resource = useResource<QueuesResponse>(withQuery('/api/queues', { filter }));
   return (
-    <Page title="Queues">
-      <Panel
-        title={resource.data ? plural(resource.data.count, 'queue') : 'Queues'}
-        actions={<Filter label="Filter queues" />}
-      >
-        <Loaded resource={resource}>
-          {({ count, queues }) => (
-            <>
-              <DataTable
-                columns={queueColumns}
-                rows={queues}
-                rowKey={({ name }) => name}
-                empty={
-                  filter === ''
-                    ? 'There are no queues. Try: highwater queue create mail --topic emails'
-                    : 'No queues match.'
-                }
-              />
-              {count > queues.length && (
-                <p class="pager muted">
-                  Showing the first {queues.length}. Use the filter to find others.
-                </p>
-              )}
-            </>
-          )}
-        </Loaded>
-      </Panel>
-    </Page>
+    <ListPage
+      title="Queues"
+      noun="queue"
+      path="/api/queues"
+      rowsOf={({ queues }: QueuesResponse) => queues}
+      columns={queueColumns}
+      rowKey={({ name }) => name}
+      empty="There are no queues. Try: highwater queue create mail --topic emails"
+    />
   );
 }
 

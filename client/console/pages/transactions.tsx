@@ -6,12 +6,13 @@ import type {
 } from '../../../proto/console/messages.ts';
 import { post, withQuery } from '../api.ts';
 import { type Column, DataTable, numberColumn } from '../components/data-table.tsx';
-import { Action, Filter } from '../components/forms.tsx';
+import { Action } from '../components/forms.tsx';
 import { Loaded, Page, Panel, Pill } from '../components/layout.tsx';
-import { formatDuration, plural } from '../core/format.ts';
+import { ListPage } from '../components/list-page.tsx';
+import { formatDuration } from '../core/format.ts';
 import { formatTime } from '../format-time.ts';
 import { useResource } from '../requests.ts';
-import { href, queryValue } from '../route.ts';
+import { href } from '../route.ts';
 
 interface Participant {
   readonly name: string;
@@ -47,39 +48,16 @@ const participantColumns: readonly Column<Participant>[] = [
 ];
 
 export function TransactionsPage() {
-  const filter = queryValue('filter').trim();
-  const resource = useResource<TransactionsResponse>(withQuery('/api/transactions', { filter }));
   return (
-    <Page title="Transactions">
-      <Panel
-        title={
-          resource.data ? plural(resource.data.count, 'transactional ID') : 'Transactional IDs'
-        }
-        actions={<Filter label="Filter transactional IDs" />}
-      >
-        <Loaded resource={resource}>
-          {({ count, transactions }) => (
-            <>
-              <DataTable
-                columns={listColumns}
-                rows={transactions}
-                rowKey={({ transactionalId }) => transactionalId}
-                empty={
-                  filter === ''
-                    ? 'No producer has used transactions recently.'
-                    : 'No transactional IDs match.'
-                }
-              />
-              {count > transactions.length && (
-                <p class="pager muted">
-                  Showing the first {transactions.length}. Use the filter to find others.
-                </p>
-              )}
-            </>
-          )}
-        </Loaded>
-      </Panel>
-    </Page>
+    <ListPage
+      title="Transactions"
+      noun="transactional ID"
+      path="/api/transactions"
+      rowsOf={({ transactions }: TransactionsResponse) => transactions}
+      columns={listColumns}
+      rowKey={({ transactionalId }) => transactionalId}
+      empty="No producer has used transactions recently."
+    />
   );
 }
 
