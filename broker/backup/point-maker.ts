@@ -25,6 +25,7 @@ import {
   type HostedPartition,
   lockEpochBase,
   type MetadataImage,
+  partitionIdOf,
   partitionOf,
   type TopicImage,
   topicNamed,
@@ -32,7 +33,7 @@ import {
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { groupsTopic, locksTopic, queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
+import type { TopicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
@@ -137,7 +138,7 @@ export class PointMaker {
   async #readBounds(partitions: readonly HostedPartition[]): Promise<Bounds> {
     const bounds: Bounds = new Map();
     await this.#forEach(partitions, async (hosted) => {
-      const request = { ...keyOf(hosted), leaderEpoch: hosted.partition.leaderEpoch };
+      const request = { ...partitionIdOf(hosted), leaderEpoch: hosted.partition.leaderEpoch };
       bounds.set(rangeKey(request), await this.#call(hosted, brokerMethods.readLogBounds, request));
     });
     return bounds;
@@ -169,7 +170,7 @@ export class PointMaker {
   ): Promise<LogRange[]> {
     const ranges = new Map<HostedPartition, LogRange | undefined>();
     await this.#forEach(partitions, async (hosted) => {
-      const key = rangeKey(keyOf(hosted));
+      const key = rangeKey(partitionIdOf(hosted));
       const end = ends.get(key)?.endOffset;
       if (end !== undefined)
         ranges.set(hosted, await this.#storeLog(hosted, starts.get(key)?.startOffset ?? 0, end));
@@ -184,7 +185,7 @@ export class PointMaker {
     end: number,
   ): Promise<LogRange | undefined> {
     const { catalog, previous, garbage, isThorough } = this.#options;
-    const key = { ...keyOf(hosted), tierEpoch: hosted.topic.tierEpoch ?? 0 };
+    const key = { ...partitionIdOf(hosted), tierEpoch: hosted.topic.tierEpoch ?? 0 };
     const request = {
       ...key,
       bucketId: catalog.bucketId,
@@ -278,7 +279,7 @@ export class PointMaker {
     request: Request,
   ): Promise<Response> {
     const { calls, metadata, signal } = this.#options;
-    const key = keyOf(hosted);
+    const key = partitionIdOf(hosted);
     signal.throwIfAborted();
     // Thousands of partitions may be offline, and must not each use up the timeout.
     if (partitionOf(metadata.image, key.topicId, key.partition)?.leader === undefined)
@@ -297,10 +298,6 @@ export class PointMaker {
     await waitForLatestMetadata(this.#options, { deadlineMs: clock.now() + callTimeoutMs, signal });
     return metadata.image;
   }
-}
-
-function keyOf({ topic, partition }: HostedPartition): TopicIdPartition {
-  return { topicId: topic.topicId, partition: partition.partition };
 }
 
 function blockerOf({ topic, partition }: HostedPartition, reason: string): BackupBlocker {

@@ -7,7 +7,7 @@ import type {
   ConsumerPosition,
 } from '../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import { type NodeId, parsePartitionKey } from '../../proto/model/ids.ts';
 import type { Steps } from '../../proto/model/steps.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import { runSliced } from '../../proto/runtime/sliced-work.ts';
@@ -18,7 +18,6 @@ import {
   withByteAndTimeLag,
   withRecordLag,
 } from '../api/group/group-lag.ts';
-import { parsePartitionKey } from '../coordinator/group/core/group-state.ts';
 import { measureLargestLags } from '../replication/lag-measurement.ts';
 import type { NodeView } from './node-view.ts';
 import type { MetricsRegistry, Sample } from './registry.ts';

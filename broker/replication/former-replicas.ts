@@ -8,13 +8,12 @@
  * - No replica may resume an epoch that its predecessor led, because followers may have received
  *   records that the log never stored (rule 6.3).
  */
-import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
+import { type MetadataImage, partitionIdOf, partitionsOn } from '../../proto/metadata/image.ts';
 import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch } from '../../proto/model/offset.ts';
 import { logName } from '../storage/log-key.ts';
 import type { PartitionState } from './core/state.ts';
 import type { InheritedState } from './partition-driver.ts';
-import { toLogKey } from './partition-metadata.ts';
 import type { ReplicaLog } from './replica-log.ts';
 
 interface ClosedReplica extends TopicIdPartition {
@@ -55,7 +54,7 @@ export class FormerReplicas {
   addEarlierProcess(image: MetadataImage, self: NodeId): void {
     for (const hosted of partitionsOn(image, self)) {
       const { leader, leaderEpoch: epoch } = hosted.partition;
-      if (leader === self) this.#forfeited.set(logName(toLogKey(hosted)), epoch);
+      if (leader === self) this.#forfeited.set(logName(partitionIdOf(hosted)), epoch);
     }
   }
 

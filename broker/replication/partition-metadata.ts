@@ -11,14 +11,10 @@ import {
 import type { HostedPartition, MetadataImage, TopicImage } from '../../proto/metadata/image.ts';
 import { findNeighbor } from '../../proto/metadata/machines.ts';
 import { transactionsTopic } from '../../proto/metadata/topic-name.ts';
-import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import { defaultLogConfig, type LogConfig } from '../storage/log-config.ts';
 import type { PartitionMetadata, PartitionSettings, ReplicaMetadata } from './core/metadata.ts';
-
-export function toLogKey({ topic, partition }: HostedPartition): TopicIdPartition {
-  return { topicId: topic.topicId, partition: partition.partition };
-}
 
 /** Converts a partition's committed state to the form that the core takes. */
 export function partitionMetadata(

@@ -12,12 +12,13 @@ import type { PartitionState } from '../../proto/generated/highwater/metadata/v1
 import {
   type HostedPartition,
   type MetadataImage,
+  partitionIdOf,
   partitionsOn,
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
-import { type Steps } from '../../proto/model/steps.ts';
+import type { Steps } from '../../proto/model/steps.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import { inSlices } from '../../proto/runtime/time-slicing.ts';
@@ -30,12 +31,7 @@ import { LeaderRefresher, type LeaderRefresherOptions } from './leader/leader-re
 import { hasRepairSource, LogMaintenance } from './log-maintenance.ts';
 import { LogProvisioner } from './log-provisioner.ts';
 import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
-import {
-  brokersDiffer,
-  partitionMetadata,
-  toLogKey,
-  topicLogConfig,
-} from './partition-metadata.ts';
+import { brokersDiffer, partitionMetadata, topicLogConfig } from './partition-metadata.ts';
 import { RepairTracker, ReplicaRepair, repairTarget } from './replica-repair.ts';
 
 export interface ReplicaManagerOptions
@@ -109,7 +105,7 @@ export class ReplicaManager {
   async start(image: MetadataImage): Promise<void> {
     this.#image = image;
     this.#former.addEarlierProcess(image, this.#options.nodeId);
-    const assigned = Array.from(partitionsOn(image, this.#options.nodeId), toLogKey);
+    const assigned = Array.from(partitionsOn(image, this.#options.nodeId), partitionIdOf);
     const quarantined = this.#provisioner.quarantineUnassigned(
       assigned,
       () => this.#image === undefined,

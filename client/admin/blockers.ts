@@ -3,7 +3,11 @@
  * the client's metadata.
  */
 import type { Partition } from '../../proto/generated/highwater/v1/metadata.ts';
-import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
+import {
+  isReassigning,
+  mayRemainLeader,
+  targetReplicas,
+} from '../../proto/metadata/eligibility.ts';
 import { mayHostReplica } from '../../proto/metadata/machines.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
@@ -40,10 +44,6 @@ export interface BlockedLeadership {
   readonly replicas: readonly number[];
   /** The in-sync replicas. */
   readonly isr: readonly number[];
-}
-
-export function isReassigning({ adding, removing }: Partition): boolean {
-  return adding.length + removing.length > 0;
 }
 
 /** Returns the fenced nodes that block the partition's reassignment. */

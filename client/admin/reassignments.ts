@@ -5,7 +5,11 @@
  */
 
 import { adminService, type TopicLogs } from '../../proto/generated/highwater/v1/admin.ts';
-import { mayRemainLeader, targetReplicas } from '../../proto/metadata/eligibility.ts';
+import {
+  isReassigning,
+  mayRemainLeader,
+  targetReplicas,
+} from '../../proto/metadata/eligibility.ts';
 import type { NodeId, TopicPartition } from '../../proto/model/ids.ts';
 import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';
@@ -20,7 +24,6 @@ import {
   findBlockedLeaderships,
   findBlockedReplicas,
   fullDiskBlockers,
-  isReassigning,
 } from './blockers.ts';
 import type { DescribedCluster } from './core/layout.ts';
 import { planSpread, type SpreadPlan } from './core/spread-plan.ts';

@@ -8,11 +8,19 @@
  */
 import type { Assignment, TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { partitionNumber, type TopicId, type TopicPartition } from '../../proto/model/ids.ts';
+import { groupBy } from '../../proto/model/group-by.ts';
+import {
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+  partitionNumber,
+  type TopicId,
+  type TopicPartition,
+} from '../../proto/model/ids.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { describeCause, stallMs } from '../client-log.ts';
-import { formatPartition, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
+import { formatPartition, leaderOf } from '../metadata/cluster-view.ts';
 import type { Fetcher } from '../reader/fetcher.ts';
 import type { PartitionCursor } from '../reader/partition-cursor.ts';
 import type { ConsumerEvent } from './consumer-options.ts';
@@ -93,20 +101,13 @@ export class AssignmentManager {
 
   /** The owned and opening partitions, in wire format. */
   ownershipReport(): TopicPartitions[] {
-    const byTopic = new Map<TopicId, number[]>();
-    const add = (key: string): void => {
-      const slash = key.lastIndexOf('/');
-      const topicId = key.slice(0, slash) as TopicId;
-      const partitions = byTopic.get(topicId) ?? [];
-      byTopic.set(topicId, partitions);
-      partitions.push(Number(key.slice(slash + 1)));
-    };
-    for (const key of this.#owned.keys()) add(key);
-    for (const key of this.#opening.keys()) if (!this.#owned.has(key)) add(key);
+    const keys = new Set([...this.#owned.keys(), ...this.#opening.keys()]);
+    const refs = Array.from(keys, (key) => parsePartitionKey(key as PartitionKey));
+    const byTopic = groupBy(refs, ({ topicId }) => topicId);
     return Array.from(byTopic, ([topicId, partitions]) => ({
       topicId,
       topic: '',
-      partitions: partitions.map(partitionNumber),
+      partitions: partitions.map(({ partition }) => partition),
       assignedGenerations: [],
     }));
   }

@@ -10,13 +10,12 @@
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { partitionKey, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, type Offset } from '../../proto/model/offset.ts';
 import {
   fetchCommittedOffsets,
   type GroupCoordinatorClient,
 } from '../context/group-coordinator-client.ts';
-import { partitionKey } from '../metadata/cluster-view.ts';
 import type { Transaction } from '../producer/transaction.ts';
 import type { EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
 import type { HandledUpTo } from './core/offset-tracker.ts';

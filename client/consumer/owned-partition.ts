@@ -2,10 +2,15 @@
  * The state of one partition for as long as this member owns it: its read position, the records in
  * flight and its committed offset. Each new assignment of the partition gets a new instance.
  */
-import { partitionNumber, type TopicPartition } from '../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  partitionKey,
+  partitionNumber,
+  type TopicPartition,
+} from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { partitionKey, type TopicView } from '../metadata/cluster-view.ts';
+import type { TopicView } from '../metadata/cluster-view.ts';
 import { type EpochStart, ReadEpochs } from '../reader/core/read-epochs.ts';
 import { PartitionCursor, type ReadPosition } from '../reader/partition-cursor.ts';
 import { decodeFinished, encodeFinished } from './core/finished-records.ts';
@@ -21,7 +26,7 @@ interface CommitHistory {
 }
 
 export class OwnedPartition {
-  readonly key: string;
+  readonly key: PartitionKey;
   readonly topic: TopicView;
   readonly partition: number;
   /** The generation in which the partition was assigned. */

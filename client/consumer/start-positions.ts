@@ -8,13 +8,13 @@
  */
 import type { OffsetCommit } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { partitionKey, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import {
   fetchCommittedOffsets,
   type GroupCoordinatorClient,
 } from '../context/group-coordinator-client.ts';
-import { type ClusterView, partitionKey, type TopicView } from '../metadata/cluster-view.ts';
+import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 import type { EpochStart } from '../reader/core/read-epochs.ts';
 import { resolveStart, toReadPosition } from '../reader/offset-resolver.ts';
 import type { ReadPosition } from '../reader/partition-cursor.ts';

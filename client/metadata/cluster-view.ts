@@ -112,11 +112,6 @@ function isNewer(candidate: Partition, known: Partition): boolean {
   return candidate.partitionEpoch >= known.partitionEpoch;
 }
 
-/** A map key for a partition. Uses the topic ID, so a recreated topic has different keys. */
-export function partitionKey(topicId: TopicId, partition: number): string {
-  return `${topicId}/${partition}`;
-}
-
 /** Formats a partition as `orders/3`. */
 export function formatPartition(ref: TopicPartition): string {
   return `${ref.topic}/${ref.partition}`;

@@ -9,13 +9,18 @@ import type { AcknowledgeType } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
-import { type PartitionNumber, partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import {
+  type PartitionNumber,
+  partitionKey,
+  partitionNumber,
+  type TopicId,
+} from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { backoffCeilingMs } from '../../proto/runtime/backoff.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { FailedAttempts } from '../../proto/runtime/retry.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
-import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
+import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { ReadRecord } from '../records/read-record.ts';
 import type { ReceivedRecord } from './receiver.ts';
 import type { WorkerContext } from './worker-context.ts';

@@ -15,6 +15,7 @@ import type { TopicPartitions } from '../../proto/generated/highwater/v1/group.t
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
+import { partitionKey } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
@@ -24,7 +25,7 @@ import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import { stallMs } from '../client-log.ts';
 import { isDenial, isTransient } from '../errors.ts';
-import { addressOf, leaderOf, partitionKey } from '../metadata/cluster-view.ts';
+import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { scanBatches } from '../reader/fetch-buffer.ts';
 import { ReadBatch, ReadRecord } from '../records/read-record.ts';
 import { planReceives } from './core/receive-plan.ts';

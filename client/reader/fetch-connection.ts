@@ -11,7 +11,7 @@ import {
   type ReadLevel,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
-import type { NodeId } from '../../proto/model/ids.ts';
+import { type NodeId, partitionKey } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
@@ -19,7 +19,6 @@ import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
 import type { ConnectionPool } from '../connection/connection-pool.ts';
 import { LivenessMonitor } from '../connection/liveness.ts';
 import type { ClientContext } from '../context/client-context.ts';
-import { partitionKey } from '../metadata/cluster-view.ts';
 import { type CreditHolder, decideGrants } from './core/credit.ts';
 
 interface FetchConnectionOptions {

@@ -48,6 +48,13 @@ export function isColocated(
   return colocatedReplicas(brokers, targetReplicas(state)).length > 0;
 }
 
+export function isReassigning({
+  adding,
+  removing,
+}: Pick<Assignment, 'adding' | 'removing'>): boolean {
+  return adding.length + removing.length > 0;
+}
+
 /** The size of the old or the new replica set, whichever is smaller. */
 export function stableReplicaCount({ replicas, adding, removing }: Assignment): number {
   return replicas.length - Math.max(adding.length, removing.length);

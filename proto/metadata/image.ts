@@ -20,6 +20,7 @@ import {
   type ProducerId,
   producerId,
   type TopicId,
+  type TopicIdPartition,
 } from '../model/ids.ts';
 import { limits } from '../model/limits.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
@@ -263,6 +264,10 @@ export function partitionOf(
 export interface HostedPartition {
   readonly topic: TopicImage;
   readonly partition: PartitionState;
+}
+
+export function partitionIdOf({ topic, partition }: HostedPartition): TopicIdPartition {
+  return { topicId: topic.topicId, partition: partition.partition };
 }
 
 /** Lists the partitions with a replica on the broker, in a deterministic order. */

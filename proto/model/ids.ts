@@ -90,3 +90,18 @@ export const incarnationId = (text: string): IncarnationId =>
 export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((node) => b.includes(node));
 }
+
+/** A partition as the key of a map. It uses the topic ID, so a recreated topic has different keys. */
+export type PartitionKey = `${TopicId}/${number}`;
+
+export function partitionKey(topicId: TopicId, partition: number): PartitionKey {
+  return `${topicId}/${partition}`;
+}
+
+export function parsePartitionKey(key: PartitionKey): TopicIdPartition {
+  const slash = key.lastIndexOf('/');
+  return {
+    topicId: key.slice(0, slash) as TopicId,
+    partition: partitionNumber(Number(key.slice(slash + 1))),
+  };
+}

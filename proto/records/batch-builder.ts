@@ -3,6 +3,7 @@
  * record. A record that does not fit leaves the batch unchanged.
  */
 import { invariant } from '../model/invariant.ts';
+import { withCrc } from './batch-header.ts';
 import {
   attributeBits,
   batchHeaderBytes,
@@ -11,7 +12,6 @@ import {
   layout,
 } from './batch-layout.ts';
 import type { CompressionCodec } from './compression/codec.ts';
-import { crc32c } from './crc32c.ts';
 import { writeInt64 } from './int64.ts';
 import {
   type BufferAllocator,
@@ -158,8 +158,7 @@ export class BatchBuilder extends RecordWriter {
     batch.writeInt16BE(seal.producerEpoch, layout.producerEpoch);
     batch.writeInt32BE(seal.baseSequence, layout.baseSequence);
     batch.writeInt32BE(this.count, layout.recordCount);
-    batch.writeUInt32BE(crc32c(batch.subarray(layout.attributes)), layout.crc);
-    return batch;
+    return withCrc(batch);
   }
 }
 

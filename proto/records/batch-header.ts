@@ -197,6 +197,11 @@ export function stampBatch(bytes: Buffer, at: number, stamp: BatchStamp): void {
 /** Replaces the attributes of a whole batch in place, and updates its checksum. */
 export function setAttributes(batch: Buffer, attributes: number): Buffer {
   batch.writeUInt16BE(attributes, layout.attributes);
+  return withCrc(batch);
+}
+
+/** Updates the checksum of a whole batch in place. */
+export function withCrc(batch: Buffer): Buffer {
   batch.writeUInt32BE(crc32c(batch.subarray(layout.attributes)), layout.crc);
   return batch;
 }

@@ -1,6 +1,6 @@
 /** Batches without records. Compaction leaves them so that a log's offsets have no gaps. */
 
-import type { BatchHeader } from './batch-header.ts';
+import { type BatchHeader, withCrc } from './batch-header.ts';
 import {
   attributeBits,
   batchHeaderBytes,
@@ -8,7 +8,6 @@ import {
   batchPrefixBytes,
   layout,
 } from './batch-layout.ts';
-import { crc32c } from './crc32c.ts';
 import { readInt64, writeInt64 } from './int64.ts';
 
 /** An offset span without records, of one leader epoch. */
@@ -58,9 +57,4 @@ export function sliceEmptyBatch(batch: Buffer, from: number): Buffer {
   writeInt64(bytes, from, layout.baseOffset);
   bytes.writeInt32BE(base + delta - from, layout.lastOffsetDelta);
   return withCrc(bytes);
-}
-
-function withCrc(bytes: Buffer): Buffer {
-  bytes.writeUInt32BE(crc32c(bytes.subarray(layout.attributes)), layout.crc);
-  return bytes;
 }

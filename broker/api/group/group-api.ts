@@ -7,7 +7,10 @@ import { isRedriveGroup } from '../../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import {
+  type PartitionKey,
   type PartitionRef,
+  parsePartitionKey,
+  partitionKey,
   partitionNumber,
   type TopicIdPartition,
   type TopicRef,
@@ -19,13 +22,7 @@ import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
-import {
-  emptyGroup,
-  type GroupState,
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
-} from '../../coordinator/group/core/group-state.ts';
+import { emptyGroup, type GroupState } from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
 import type { GroupCoordinator } from '../../coordinator/group/group-coordinator.ts';

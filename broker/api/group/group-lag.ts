@@ -1,17 +1,17 @@
 /** Measures consumer lag on the coordinator's own replicas, in records, bytes and time. */
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import type { PartitionRef } from '../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  type PartitionRef,
+  parsePartitionKey,
+  partitionKey,
+} from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import {
-  type GroupState,
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
-} from '../../coordinator/group/core/group-state.ts';
+import type { GroupState } from '../../coordinator/group/core/group-state.ts';
 import { classicPartitions, groupTopics } from '../../coordinator/group/subscriptions.ts';
 import { type MeasurementDeadline, measureLargestLags } from '../../replication/lag-measurement.ts';
 import type { Partition } from '../../replication/partition.ts';

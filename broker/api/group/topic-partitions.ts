@@ -3,17 +3,15 @@
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import {
+  type PartitionKey,
   type PartitionNumber,
+  parsePartitionKey,
+  partitionKey,
   partitionNumber,
   type TopicId,
   type TopicRef,
 } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import {
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
-} from '../../coordinator/group/core/group-state.ts';
 import { noTopicId } from '../hosted-partitions.ts';
 
 export interface TopicPartitions extends TopicRef {

@@ -13,12 +13,11 @@ import {
 } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
-import type { TopicIdPartition } from '../../../proto/model/ids.ts';
+import { partitionKey, type TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
-import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { TransactionCoordinators } from '../../coordinator/transaction/transaction-coordinators.ts';
 import type { Acknowledger } from '../../queue/core/share-partition.ts';

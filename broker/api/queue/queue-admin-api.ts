@@ -5,7 +5,12 @@ import { isOverStateQuota } from '../../../proto/model/client-state.ts';
 import { jobPageLimits } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
-import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../proto/model/ids.ts';
+import {
+  type PartitionNumber,
+  partitionKey,
+  type TopicId,
+  type TopicIdPartition,
+} from '../../../proto/model/ids.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
 import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
 import { internalPartition } from '../../../proto/records/internal-partition.ts';
@@ -13,7 +18,6 @@ import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { AdminChange } from '../../cluster/controller-gateway.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
-import { partitionKey } from '../../coordinator/group/core/group-state.ts';
 import type { AssignedShareMember } from '../../coordinator/group/share-groups.ts';
 import type { RestoredProgress } from '../../queue/core/restored-progress.ts';
 import type { QueuePartitionStats, QueueProgress } from '../../queue/queue-progress.ts';

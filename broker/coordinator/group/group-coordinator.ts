@@ -3,12 +3,12 @@ import { anonymousName } from '../../../proto/model/client-state.ts';
 import { isRedriveGroup } from '../../../proto/model/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { type GroupSettings, readGroupSettings } from '../../../proto/model/group-settings.ts';
-import type { ProducerId } from '../../../proto/model/ids.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import type { PartitionKey, ProducerId } from '../../../proto/model/ids.ts';
+import type { Steps } from '../../../proto/model/steps.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { runSliced } from '../../../proto/runtime/sliced-work.ts';
 import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';
-import { type CommitCallback, type EncodedDecision } from '../runtime/decision-writer.ts';
+import type { CommitCallback, EncodedDecision } from '../runtime/decision-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
 import { ClassicGroups } from './classic-groups.ts';
 import { ClassicMembers } from './classic-members.ts';
@@ -22,7 +22,6 @@ import {
   isBlank,
   type Member,
   memberCount,
-  type PartitionKey,
   type PendingOffsets,
   replay,
 } from './core/group-state.ts';

@@ -3,14 +3,10 @@
  * to one member, and a member's newer connection replaces its older one.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { PartitionKey } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { DecisionWriter } from '../runtime/decision-writer.ts';
-import {
-  currentMembers,
-  type GroupRecord,
-  type GroupState,
-  type PartitionKey,
-} from './core/group-state.ts';
+import { currentMembers, type GroupRecord, type GroupState } from './core/group-state.ts';
 import type { Commit } from './core/offsets.ts';
 import {
   currentWait,

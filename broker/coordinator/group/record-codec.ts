@@ -13,7 +13,14 @@ import {
 } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { anonymousName } from '../../../proto/model/client-state.ts';
-import { partitionNumber, producerId, type TopicId } from '../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+  partitionNumber,
+  producerId,
+  type TopicId,
+} from '../../../proto/model/ids.ts';
 import { encodeStored } from '../../../proto/model/stored.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
@@ -24,9 +31,6 @@ import {
   type Member,
   type OffsetRecord,
   type Ownership,
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
 } from './core/group-state.ts';
 
 const version = 1;

@@ -1,18 +1,16 @@
 /** Resolves member subscriptions, which are topic names and a pattern, to topics. */
 import { type MetadataImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
-import type { TopicId } from '../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+  type TopicId,
+} from '../../../proto/model/ids.ts';
 import { indexOfAcls, parseRole } from '../../security/core/acl-index.ts';
 import type { AssignableTopic } from './core/assignors.ts';
 import { classicTopics } from './core/classic.ts';
 import { consumerProtocolType, decodeAssignment } from './core/consumer-protocol.ts';
-import {
-  type ClassicMember,
-  type GroupState,
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
-  type Subscription,
-} from './core/group-state.ts';
+import type { ClassicMember, GroupState, Subscription } from './core/group-state.ts';
 import type { TopicCatalog } from './core/reconcile.ts';
 import { compilePattern, type PatternMatcher } from './patterns.ts';
 

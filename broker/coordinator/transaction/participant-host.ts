@@ -7,7 +7,14 @@ import { groupSubject } from '../../../proto/console/event-subjects.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type ProducerId, producerId, type TopicIdPartition } from '../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  type ProducerId,
+  parsePartitionKey,
+  partitionKey,
+  producerId,
+  type TopicIdPartition,
+} from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -15,7 +22,6 @@ import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import type { OpenTransaction } from '../../storage/core/transaction-index.ts';
-import { type PartitionKey, parsePartitionKey, partitionKey } from '../group/core/group-state.ts';
 import type { GroupCoordinators } from '../group/group-coordinators.ts';
 import type { Participant, ParticipantKind, ProducerIdentity } from './core/transaction-state.ts';
 import { transactionCallTimeoutMs } from './methods.ts';

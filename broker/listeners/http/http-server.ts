@@ -22,8 +22,7 @@ import {
   formatSubject,
   type PresentedCertificate,
   type ReloadableTls,
-  type ServerTls,
-  tlsServerOptions,
+  secureContextOptions,
 } from '../../../proto/runtime/node/tls.ts';
 import { sendText } from './responses.ts';
 
@@ -169,10 +168,6 @@ function createHttpsServer(tls: ReloadableTls, listener: RequestListener): Serve
   );
   tls.onReload((reloaded) => server.setSecureContext(secureContextOptions(reloaded)));
   return server;
-}
-
-function secureContextOptions({ cert, key, clientCa }: ServerTls) {
-  return { ...tlsServerOptions, cert, key, ca: clientCa };
 }
 
 async function dispatch(

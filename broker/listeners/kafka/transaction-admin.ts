@@ -120,18 +120,16 @@ function describedProducers(
 }
 
 function describedTransaction(details: TransactionDetails): DescribedTransaction {
-  const byTopic = new Map<string, number[]>();
-  for (const { topic, partition } of details.partitions) {
-    const partitions = byTopic.get(topic) ?? [];
-    byTopic.set(topic, partitions);
-    partitions.push(partition);
-  }
+  const byTopic = groupBy(details.partitions, ({ topic }) => topic);
   return {
     ...details,
     transactionState: stateNames[details.state],
     transactionTimeoutMs: details.timeoutMs,
     transactionStartTimeMs: details.startedAtMs ?? -1,
-    topics: Array.from(byTopic, ([topic, partitions]) => ({ topic, partitions })),
+    topics: Array.from(byTopic, ([topic, refs]) => ({
+      topic,
+      partitions: refs.map(({ partition }) => partition),
+    })),
   };
 }
 

@@ -9,14 +9,16 @@ import type { QueueImage } from '../../../proto/metadata/image.ts';
 import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { anonymousName, type StateCharge } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { partitionNumber, type TopicIdPartition, type TopicRef } from '../../../proto/model/ids.ts';
-import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
-import type { Steps } from '../../../proto/model/steps.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
-} from '../../coordinator/group/core/group-state.ts';
+  partitionNumber,
+  type TopicIdPartition,
+  type TopicRef,
+} from '../../../proto/model/ids.ts';
+import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import type { Steps } from '../../../proto/model/steps.ts';
 
 export interface ShareId extends TopicIdPartition {
   readonly queueId: string;

@@ -8,7 +8,7 @@
  */
 
 import { limits } from '../../../proto/model/limits.ts';
-import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { type BatchHeader, withCrc } from '../../../proto/records/batch-header.ts';
 import {
   attributeBits,
   batchHeaderBytes,
@@ -17,12 +17,11 @@ import {
 } from '../../../proto/records/batch-layout.ts';
 import { ByteReader } from '../../../proto/records/byte-reader.ts';
 import { decompressionLimit } from '../../../proto/records/compression/codecs.ts';
-import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { sizeOfVarint, writeVarint, writeVarlong } from '../../../proto/records/varint.ts';
 import type { ByteRange } from '../core/sip-hash.ts';
-import { type BatchCodec } from './batch-codec.ts';
+import type { BatchCodec } from './batch-codec.ts';
 import { mayPauseAt, type Pausable } from './throttled-scan.ts';
 
 /** The time at which the batch's tombstones may be dropped, if it has been set. */
@@ -124,11 +123,6 @@ function encodeRecordPrefix(records: RawRecords, timestampDelta: number): Buffer
   const at = writeVarint(prefix, length, 0);
   fields.copy(prefix, at, 0, end);
   return prefix;
-}
-
-function withCrc(bytes: Buffer): Buffer {
-  bytes.writeUInt32BE(crc32c(bytes.subarray(layout.attributes)), layout.crc);
-  return bytes;
 }
 
 /**

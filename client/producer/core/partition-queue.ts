@@ -11,7 +11,12 @@
  *    while batches that were certainly not written continue in the next producer epoch (rule B6.3).
  * 4. A batch fails as `not-written` only if that is certain for every attempt.
  */
-import { HighwaterError, isUnknownTopicOrPartition } from '../../../proto/model/errors.ts';
+import {
+  asMaybeWritten,
+  asNotWritten,
+  HighwaterError,
+  isUnknownTopicOrPartition,
+} from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
@@ -323,10 +328,7 @@ function isUncertain(batch: ProducerBatch<unknown>): boolean {
 }
 
 function withOutcome(error: HighwaterError, mayBeWritten: boolean): HighwaterError {
-  const outcome = mayBeWritten ? 'maybe-written' : 'not-written';
-  if (error.outcome === outcome) return error;
-  const { code, message, details, cause } = error;
-  return new HighwaterError(code, message, { details, cause, outcome });
+  return mayBeWritten ? asMaybeWritten(error) : asNotWritten(error);
 }
 
 function deadlineError(batch: ProducerBatch<unknown>): HighwaterError {

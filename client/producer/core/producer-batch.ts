@@ -13,10 +13,9 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { readBatchHeader } from '../../../proto/records/batch-header.ts';
+import { readBatchHeader, withCrc } from '../../../proto/records/batch-header.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
 import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
-import { crc32c } from '../../../proto/records/crc32c.ts';
 import { writeInt64 } from '../../../proto/records/int64.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
@@ -184,8 +183,7 @@ function copyWithSequence(batch: Buffer, sequence: BatchSequence): Buffer {
   writeInt64(copy, sequence.producerId, layout.producerId);
   copy.writeInt16BE(sequence.producerEpoch, layout.producerEpoch);
   copy.writeInt32BE(sequence.baseSequence, layout.baseSequence);
-  copy.writeUInt32BE(crc32c(copy.subarray(layout.attributes)), layout.crc);
-  return copy;
+  return withCrc(copy);
 }
 
 /** The waiters of a batch, which must be split along with it. */

@@ -5,6 +5,7 @@
  */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
+import { groupBy } from '../../../proto/model/group-by.ts';
 import { type NodeId, sameMembers } from '../../../proto/model/ids.ts';
 import type { Decided, EventDraft } from '../../state/core/decision.ts';
 import { formatPartition, without } from '../../state/core/partition-state.ts';
@@ -31,7 +32,7 @@ export function withIsrChanges(
     const before = latest.get(subject) ?? topic.partitions.get(state.partition);
     latest.set(subject, state);
     if (before === undefined || sameMembers(before.isr, state.isr)) continue;
-    eventsBySubject ??= groupBySubject(events);
+    eventsBySubject ??= groupBy(events, (event) => event.subject);
     const isr = state.isr.join(',');
     const own = eventsBySubject.get(subject) ?? [];
     if (own.some(({ kind, details }) => kind === 'isr-changed' && details['isr'] === isr)) continue;
@@ -59,11 +60,4 @@ function describeCause(cause: EventDraft | undefined, removed: NodeId | undefine
   if (kind === 'leader-elected') return "an election compared the replicas' logs";
   if (kind === 'unclean-election') return 'an unclean election chose the leader';
   return kind.startsWith('reassignment-') ? 'a reassignment removed replicas' : reason;
-}
-
-function groupBySubject(events: readonly EventDraft[]): Map<string, EventDraft[]> {
-  const groups = new Map<string, EventDraft[]>();
-  for (const event of events)
-    groups.set(event.subject, [...(groups.get(event.subject) ?? []), event]);
-  return groups;
 }

@@ -18,7 +18,7 @@ import {
   type PartitionState,
   record,
 } from '../../../proto/metadata/records.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
+import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../proto/model/offset.ts';
 
 /**
@@ -121,10 +121,6 @@ export function partitionChangedRecord(topicId: TopicId, state: PartitionState):
 
 export function electionStartedRecord(topicId: TopicId, state: PartitionState): MetadataRecord {
   return record('electionStarted', { topicId, state });
-}
-
-export function partitionKey(topicId: TopicId, partition: PartitionNumber): string {
-  return `${topicId}/${partition}`;
 }
 
 /** Formats a partition as `topic/number`. */

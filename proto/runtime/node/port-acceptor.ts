@@ -20,7 +20,7 @@ import {
   describeCertificateError,
   formatRemoteAddress,
   type ServerTls,
-  tlsServerOptions,
+  secureContextOptions,
 } from './tls.ts';
 
 interface PortAcceptorOptions extends Omit<ConnectionLimits, 'name'> {
@@ -80,7 +80,7 @@ export class PortAcceptor {
         'INVALID_CONFIG',
         'mutual TLS cannot be enabled or disabled without a restart',
       );
-    this.#tlsServer.setSecureContext(toSecureContextOptions(tls));
+    this.#tlsServer.setSecureContext(secureContextOptions(tls));
     this.#options.logger.info(
       'rpc-tls-reloaded',
       'Reloaded the TLS certificates; new connections will use them.',
@@ -161,7 +161,7 @@ export class PortAcceptor {
   /** A client certificate is either required and verified in the handshake, or not requested. */
   #createTlsServer(tls: ServerTls): TlsServer {
     const server = createTlsServer({
-      ...toSecureContextOptions(tls),
+      ...secureContextOptions(tls),
       ALPNProtocols: ['h2'],
       requestCert: isMutual(tls),
       rejectUnauthorized: isMutual(tls),
@@ -200,8 +200,4 @@ function reset(socket: Socket): void {
 
 function isMutual(tls: ServerTls | undefined): boolean {
   return tls?.clientCa !== undefined;
-}
-
-function toSecureContextOptions({ cert, key, clientCa }: ServerTls) {
-  return { ...tlsServerOptions, cert, key, ca: clientCa };
 }

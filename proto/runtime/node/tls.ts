@@ -35,6 +35,10 @@ export const tlsServerOptions = {
   secureOptions: constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET,
 } as const;
 
+export function secureContextOptions({ cert, key, clientCa }: ServerTls) {
+  return { ...tlsServerOptions, cert, key, ca: clientCa };
+}
+
 /**
  * Formats the subject of a verified certificate, e.g. `CN=alice,O=example`. Commas in values are
  * escaped; otherwise, control of one attribute would be enough to impersonate any subject.

@@ -9,15 +9,15 @@
 
 import { binarySearch } from '../../../../proto/model/binary-search.ts';
 import { groupBy } from '../../../../proto/model/group-by.ts';
-import type { TopicId } from '../../../../proto/model/ids.ts';
-import { invariant } from '../../../../proto/model/invariant.ts';
-import { Queue } from '../../../../proto/model/queue.ts';
 import {
-  type AssignorName,
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
-} from './group-state.ts';
+  type TopicId,
+} from '../../../../proto/model/ids.ts';
+import { invariant } from '../../../../proto/model/invariant.ts';
+import { Queue } from '../../../../proto/model/queue.ts';
+import type { AssignorName } from './group-state.ts';
 
 /** A topic that some member subscribes to. */
 export interface AssignableTopic {

@@ -9,20 +9,12 @@
  */
 
 import { anonymousName } from '../../../../proto/model/client-state.ts';
-import {
-  type ProducerId,
-  partitionNumber,
-  type TopicId,
-  type TopicIdPartition,
-} from '../../../../proto/model/ids.ts';
+import type { PartitionKey, ProducerId } from '../../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
 import { addedBytes, emptyGroupBytes } from './group-size.ts';
 
 export type AssignorName = 'uniform' | 'range';
-
-/** A partition as the key of a map: `<topic id>/<number>`. */
-export type PartitionKey = `${TopicId}/${number}`;
 
 /** One group. Only `replay` changes it. */
 export interface GroupState {
@@ -365,18 +357,6 @@ export function currentMembers(
     share: group.shareMembers,
   };
   return byType[groupType(group)];
-}
-
-export function partitionKey(topicId: TopicId, partition: number): PartitionKey {
-  return `${topicId}/${partition}`;
-}
-
-export function parsePartitionKey(key: PartitionKey): TopicIdPartition {
-  const slash = key.lastIndexOf('/');
-  return {
-    topicId: key.slice(0, slash) as TopicId,
-    partition: partitionNumber(Number(key.slice(slash + 1))),
-  };
 }
 
 /** A group is `reconciling` while a partition is waiting to be released, assigned or sent. */

@@ -7,6 +7,7 @@ import {
   type ErrorDetails,
   HighwaterError,
 } from '../../../../proto/model/errors.ts';
+import type { PartitionKey } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { isAssignor } from './assignors.ts';
 import {
@@ -20,7 +21,6 @@ import {
   type Member,
   memberCount,
   type Ownership,
-  type PartitionKey,
   type PollingState,
   type Subscription,
 } from './group-state.ts';

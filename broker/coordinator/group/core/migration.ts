@@ -10,6 +10,7 @@
  */
 
 import { groupBy } from '../../../../proto/model/group-by.ts';
+import { type PartitionKey, parsePartitionKey, partitionKey } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import {
   type ClassicJoin,
@@ -44,9 +45,6 @@ import {
   type Member,
   type MixedMember,
   type Ownership,
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
 } from './group-state.ts';
 import {
   type Decided,

@@ -2,7 +2,7 @@
 
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
-import type { TopicId } from '../../../../proto/model/ids.ts';
+import { type PartitionKey, parsePartitionKey, type TopicId } from '../../../../proto/model/ids.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
 import { checkClassicSender, checkGeneration } from './classic.ts';
 import {
@@ -10,8 +10,6 @@ import {
   type GroupState,
   memberCount,
   type OffsetRecord,
-  type PartitionKey,
-  parsePartitionKey,
 } from './group-state.ts';
 import { type Decided, identify, type Rejection } from './membership.ts';
 import { discardPending, holdOffsets } from './pending-offsets.ts';

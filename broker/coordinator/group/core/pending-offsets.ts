@@ -5,9 +5,9 @@
  * A marker can arrive after a later commit of the same partition. So that it cannot move the group
  * backwards, an offset that takes effect discards the pending ones that were accepted before it.
  */
-import type { ProducerId } from '../../../../proto/model/ids.ts';
+import type { PartitionKey, ProducerId } from '../../../../proto/model/ids.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
-import type { GroupRecord, GroupState, PartitionKey } from './group-state.ts';
+import type { GroupRecord, GroupState } from './group-state.ts';
 
 /** Turns the records of an accepted commit into pending ones. Removals have no effect in a transaction. */
 export function holdOffsets(

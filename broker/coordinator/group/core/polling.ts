@@ -8,13 +8,13 @@
  */
 
 import type { GroupSettings } from '../../../../proto/model/group-settings.ts';
+import type { PartitionKey } from '../../../../proto/model/ids.ts';
 import { isAssignor } from './assignors.ts';
 import {
   findStaticMember,
   type GroupState,
   isMixedMember,
   type Member,
-  type PartitionKey,
   type PollingState,
   type Subscriber,
 } from './group-state.ts';

@@ -4,17 +4,15 @@
  */
 
 import { groupBy } from '../../../../proto/model/group-by.ts';
-import type { TopicId } from '../../../../proto/model/ids.ts';
+import { type PartitionKey, parsePartitionKey, type TopicId } from '../../../../proto/model/ids.ts';
 import { type AssignableTopic, assign, type Candidate } from './assignors.ts';
-import {
-  type AssignorName,
-  type GroupRecord,
-  type GroupState,
-  type Member,
-  type Ownership,
-  type PartitionKey,
-  parsePartitionKey,
-  type Subscription,
+import type {
+  AssignorName,
+  GroupRecord,
+  GroupState,
+  Member,
+  Ownership,
+  Subscription,
 } from './group-state.ts';
 
 /** Resolves subscriptions against one metadata image. */

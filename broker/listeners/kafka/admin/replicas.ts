@@ -7,7 +7,7 @@ import {
   listPartitionReassignmentsApi,
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
-import { targetReplicas } from '../../../../proto/metadata/eligibility.ts';
+import { isReassigning, targetReplicas } from '../../../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionOf, topicNamed } from '../../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../../../proto/model/ids.ts';
@@ -201,10 +201,6 @@ function describeLogDirs(
     return { name, partitions };
   }).filter(({ partitions }) => partitions.length > 0);
   return { results: [{ logDir: directory.path, topics, usableBytes: directory.diskFreeBytes }] };
-}
-
-function isReassigning({ adding, removing }: PartitionImage): boolean {
-  return adding.length + removing.length > 0;
 }
 
 /** A null list selects every partition. */

@@ -8,13 +8,18 @@ import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/s
 import type { OffsetRange } from '../../../../proto/model/delivery.ts';
 import { errorToFailure, type Failure } from '../../../../proto/model/failure.ts';
 import { groupBy } from '../../../../proto/model/group-by.ts';
-import type { PartitionNumber, TopicId, TopicIdPartition } from '../../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  type PartitionNumber,
+  partitionKey,
+  type TopicId,
+  type TopicIdPartition,
+} from '../../../../proto/model/ids.ts';
 import { isOperationalError } from '../../../../proto/rpc/handler-errors.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { maxFetchWaitMs } from '../../../api/fetch/delayed-fetch.ts';
 import type { QueueWorker } from '../../../api/queue/delivery-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
-import { type PartitionKey, partitionKey } from '../../../coordinator/group/core/group-state.ts';
 import { fetchError, type KafkaError, kafkaError } from '../errors.ts';
 import { LeaderHints, lookupError, resultReader } from '../partitions.ts';
 import type { KafkaContext, KafkaRouter } from '../router.ts';

@@ -6,9 +6,12 @@
 
 import type { StateAccount } from '../../../../proto/metadata/state-pool.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { TopicIdPartition } from '../../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  partitionKey,
+  type TopicIdPartition,
+} from '../../../../proto/model/ids.ts';
 import type { QueueWorker } from '../../../api/queue/delivery-api.ts';
-import { type PartitionKey, partitionKey } from '../../../coordinator/group/core/group-state.ts';
 import { type KafkaError, kafkaError } from '../errors.ts';
 import type { KafkaPeer } from '../router.ts';
 

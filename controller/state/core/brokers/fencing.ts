@@ -10,6 +10,7 @@ import {
   type BrokerImage,
   type HostedPartition,
   type MetadataImage,
+  partitionIdOf,
   partitionsOn,
 } from '../../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../../proto/metadata/records.ts';
@@ -129,7 +130,7 @@ export function fence(
   const remaining = cached.length > 0 ? cached : filterInIsr(partitionsOn(image, nodeId), nodeId);
   const { records } = releasePartitions(remaining.slice(0, batchSize), nodeId);
   if (cached.length > 0) return { records, events: [], isFenced: false };
-  fences.remaining.set(nodeId, remaining.slice(batchSize).map(toRef));
+  fences.remaining.set(nodeId, remaining.slice(batchSize).map(partitionIdOf));
   const isFenced = remaining.length <= batchSize;
   if (!isFenced && state === 'stopping') return { records, events: [], isFenced };
   records.push(record(isFenced ? 'brokerFenced' : 'brokerStopping', { nodeId, brokerEpoch }));
@@ -162,8 +163,4 @@ function takeCachedBatch(
 
 function filterInIsr(hosted: readonly HostedPartition[], node: NodeId): HostedPartition[] {
   return hosted.filter(({ partition }) => partition.isr.includes(node));
-}
-
-function toRef({ topic, partition }: HostedPartition): TopicIdPartition {
-  return { topicId: topic.topicId, partition: partition.partition };
 }

@@ -22,10 +22,15 @@ import {
   type PartitionState,
   record,
 } from '../../../../proto/metadata/records.ts';
-import type { NodeId, PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
+import {
+  type NodeId,
+  type PartitionNumber,
+  partitionKey,
+  type TopicId,
+} from '../../../../proto/model/ids.ts';
 import type { BrokerEpoch, LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import { type Decided, decided, type EventDraft } from '../decision.ts';
-import { formatPartition, nextState, partitionKey, without } from '../partition-state.ts';
+import { formatPartition, nextState, without } from '../partition-state.ts';
 import { advanceReassignment } from '../reassignment.ts';
 import {
   type ElectionInput,

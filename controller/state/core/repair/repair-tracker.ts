@@ -10,8 +10,8 @@ import type { ImageDelta } from '../../../../proto/metadata/delta.ts';
 import { isServing, targetReplicas } from '../../../../proto/metadata/eligibility.ts';
 import type { HostedPartition, MetadataImage } from '../../../../proto/metadata/image.ts';
 import { countMachines } from '../../../../proto/metadata/machines.ts';
-import type { NodeId } from '../../../../proto/model/ids.ts';
-import { partitionKey, without } from '../partition-state.ts';
+import { type NodeId, partitionKey } from '../../../../proto/model/ids.ts';
+import { without } from '../partition-state.ts';
 
 export interface RepairTracker {
   /** The value of `auto-repair-after-ms`. 0 turns repair off. */

@@ -3,6 +3,7 @@
 import {
   isDegraded,
   partitionMinIsr,
+  stableReplicaCount,
   targetReplicas,
 } from '../../../../proto/metadata/eligibility.ts';
 import {
@@ -429,8 +430,7 @@ function* applyMinIsrChange(
 /** Returns the lowest replica count of any partition, before or after its reassignment. */
 function smallestReplicaCount(topic: TopicImage): number {
   let least = Infinity;
-  for (const { replicas, adding, removing } of topic.partitions.values()) {
-    least = Math.min(least, replicas.length - Math.max(adding.length, removing.length));
-  }
+  for (const partition of topic.partitions.values())
+    least = Math.min(least, stableReplicaCount(partition));
   return least;
 }

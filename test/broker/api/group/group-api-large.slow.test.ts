@@ -2,12 +2,11 @@ import { describe, expect, it } from 'vitest';
 import {
   emptyGroup,
   type GroupState,
-  partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { Commit } from '../../../../broker/coordinator/group/core/offsets.ts';
 import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
-import { partitionNumber } from '../../../../proto/model/ids.ts';
+import { partitionKey, partitionNumber } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, topicIdFor } from '../../coordinator/group/group-builders.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { parsePartitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
+import { parsePartitionKey } from '../../../../proto/model/ids.ts';
 import {
   commitRequest,
   key,

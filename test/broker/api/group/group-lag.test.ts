@@ -4,9 +4,8 @@ import { toPartitionKeys } from '../../../../broker/api/group/topic-partitions.t
 import {
   emptyGroup,
   type GroupState,
-  partitionKey,
 } from '../../../../broker/coordinator/group/core/group-state.ts';
-import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import { partitionKey, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';
 import { countCalls } from '../../../support/count-calls.ts';

@@ -1,15 +1,16 @@
 import { describe, expect, it } from 'vitest';
 import { type MemberResponse, MemberStream } from '../../../../broker/api/group/member-stream.ts';
 import type { ClientStream } from '../../../../broker/api/request.ts';
-import {
-  type PartitionKey,
-  partitionKey,
-} from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import type { GroupCoordinators } from '../../../../broker/coordinator/group/group-coordinators.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { emptyImage, type MetadataImage } from '../../../../proto/metadata/image.ts';
-import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  partitionKey,
+  partitionNumber,
+  type TopicId,
+} from '../../../../proto/model/ids.ts';
 import {
   imageWithTopics,
   joinRequest,

@@ -1,10 +1,10 @@
 /** A group coordinator on an in-memory log that the test acknowledges by hand. */
-import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import type { MemberConnection } from '../../../../broker/coordinator/group/member-sessions.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import type { CoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
+import { partitionKey } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { nextBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';

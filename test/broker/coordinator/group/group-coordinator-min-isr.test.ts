@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { PartitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
+import type { PartitionKey } from '../../../../proto/model/ids.ts';
 import { liveHeapBytes } from '../../../support/live-heap.ts';
 import { commitRequest, FakeConnection, loadCoordinator } from './coordinator-fixture.ts';
 import { imageWithTopics, joinRequest } from './group-builders.ts';

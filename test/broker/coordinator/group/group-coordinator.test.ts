@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
+import { partitionKey } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { commitRequest, FakeConnection, key, loadCoordinator } from './coordinator-fixture.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';

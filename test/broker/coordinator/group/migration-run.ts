@@ -9,14 +9,14 @@ import {
   decodeAssignment,
   encodeAssignment,
 } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
+import { groupType } from '../../../../broker/coordinator/group/core/group-state.ts';
+import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import {
-  groupType,
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
-} from '../../../../broker/coordinator/group/core/group-state.ts';
-import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
-import { producerId } from '../../../../proto/model/ids.ts';
+  producerId,
+} from '../../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../../proto/model/offset.ts';
 import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';

@@ -1,12 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import {
-  type GroupRecord,
-  partitionKey,
-} from '../../../../broker/coordinator/group/core/group-state.ts';
+import type { GroupRecord } from '../../../../broker/coordinator/group/core/group-state.ts';
 import {
   decodeGroupRecord,
   encodeGroupRecord,
 } from '../../../../broker/coordinator/group/record-codec.ts';
+import { partitionKey } from '../../../../proto/model/ids.ts';
 import { topicIdFor } from './group-builders.ts';
 
 describe('group record codec', () => {

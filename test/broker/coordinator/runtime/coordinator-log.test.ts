@@ -1,14 +1,13 @@
 /** Runs a group coordinator on a real replica's log. */
 
 import { describe, expect, it } from 'vitest';
-import { partitionKey } from '../../../../broker/coordinator/group/core/group-state.ts';
 import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { PartitionCoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
 import { retainedBytes, totalLength } from '../../../../proto/model/buffer-retention.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
-import { nodeId } from '../../../../proto/model/ids.ts';
+import { nodeId, partitionKey } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';

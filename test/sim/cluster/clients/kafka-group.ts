@@ -2,12 +2,9 @@
  * A group of Kafka members that join, commit, stall and restart at random. They also repeat commits
  * for partitions that they owned earlier, as a zombie would. The first member is static.
  */
-import {
-  type PartitionKey,
-  partitionKey,
-} from '../../../../broker/coordinator/group/core/group-state.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { offsetFetchApi } from '../../../../proto/kafka/messages/groups.ts';
+import { type PartitionKey, partitionKey } from '../../../../proto/model/ids.ts';
 import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import { choose } from '../../world.ts';

@@ -6,11 +6,6 @@ import {
   encodeAssignment,
   type NamedPartitions,
 } from '../../../../broker/coordinator/group/core/consumer-protocol.ts';
-import {
-  type PartitionKey,
-  parsePartitionKey,
-  partitionKey,
-} from '../../../../broker/coordinator/group/core/group-state.ts';
 import { pollEpochs } from '../../../../broker/coordinator/group/core/polling.ts';
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import {
@@ -21,7 +16,12 @@ import {
   offsetCommitApi,
   syncGroupApi,
 } from '../../../../proto/kafka/messages/groups.ts';
-import { topicId } from '../../../../proto/model/ids.ts';
+import {
+  type PartitionKey,
+  parsePartitionKey,
+  partitionKey,
+  topicId,
+} from '../../../../proto/model/ids.ts';
 import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
 import type { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import type { World } from '../../world.ts';

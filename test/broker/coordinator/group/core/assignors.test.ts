@@ -8,7 +8,7 @@ import {
   type PartitionKey,
   parsePartitionKey,
   partitionKey,
-} from '../../../../../broker/coordinator/group/core/group-state.ts';
+} from '../../../../../proto/model/ids.ts';
 import { countCalls } from '../../../../support/count-calls.ts';
 import { topicIdFor } from '../group-builders.ts';
 

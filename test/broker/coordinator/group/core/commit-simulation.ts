@@ -7,7 +7,6 @@ import {
   emptyGroup,
   type GroupRecord,
   type GroupState,
-  type PartitionKey,
   replay,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
 import {
@@ -19,7 +18,7 @@ import {
 import { type Commit, decideCommit } from '../../../../../broker/coordinator/group/core/offsets.ts';
 import { decideTransactionEnd } from '../../../../../broker/coordinator/group/core/pending-offsets.ts';
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
-import { producerId } from '../../../../../proto/model/ids.ts';
+import { type PartitionKey, producerId } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, producerEpoch } from '../../../../../proto/model/offset.ts';
 import { Violation } from '../../../../scenario/replication/violation.ts';
 import { SeededRandom } from '../../../../support/runtime/seeded-random.ts';

@@ -3,7 +3,6 @@ import {
   emptyGroup,
   type GroupState,
   type Member,
-  partitionKey,
   replay,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
 import {
@@ -25,6 +24,7 @@ import {
 } from '../../../../../broker/coordinator/group/core/sessions.ts';
 import { PatternMatcher } from '../../../../../broker/coordinator/group/patterns.ts';
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
+import { partitionKey } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
 import { VirtualTime } from '../../../../support/runtime/virtual-time.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from '../group-builders.ts';

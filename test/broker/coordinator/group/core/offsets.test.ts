@@ -4,7 +4,6 @@ import {
   type GroupRecord,
   type GroupState,
   type Groups,
-  partitionKey,
   replay,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
 import {
@@ -16,6 +15,7 @@ import {
   decideExpiry,
 } from '../../../../../broker/coordinator/group/core/offsets.ts';
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
+import { partitionKey } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from '../group-builders.ts';
 

@@ -4,8 +4,6 @@ import {
   emptyGroup,
   type GroupState,
   groupPhase,
-  type PartitionKey,
-  partitionKey,
   replay,
 } from '../../../../../broker/coordinator/group/core/group-state.ts';
 import {
@@ -20,6 +18,7 @@ import {
 import { decideCommit } from '../../../../../broker/coordinator/group/core/offsets.ts';
 import { createDraft, reconcile } from '../../../../../broker/coordinator/group/core/reconcile.ts';
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
+import { type PartitionKey, partitionKey } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from '../group-builders.ts';
 
