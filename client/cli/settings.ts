@@ -4,6 +4,17 @@ import { parsePairs } from './arguments.ts';
 import { type CommandContext, type CommandOption, UsageError } from './command.ts';
 import { toBaseUnit } from './units.ts';
 
+/** The option that `parseSettings` reads. */
+export function configOption(description: string): CommandOption {
+  return {
+    name: 'config',
+    short: 'c',
+    value: 'NAME=VALUE',
+    repeated: true,
+    description: `${description} Repeatable.`,
+  };
+}
+
 export const resetSettingOption: CommandOption = {
   name: 'reset',
   value: 'NAME',

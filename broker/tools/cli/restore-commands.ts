@@ -10,7 +10,7 @@ import {
 } from '../../../client/cli/command.ts';
 import { clusterOptions, withClient } from '../../../client/cli/connection.ts';
 import { plural, type Row } from '../../../client/cli/output.ts';
-import { parseSettings } from '../../../client/cli/settings.ts';
+import { configOption, parseSettings } from '../../../client/cli/settings.ts';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { groupBy } from '../../../proto/model/group-by.ts';
@@ -67,13 +67,7 @@ const restoreOptions: readonly CommandOption[] = [
     description: 'Delete the topics of an unfinished restore, instead of resuming it.',
   },
   { name: 'accept-loss', description: 'Finish without whatever is listed as missing.' },
-  {
-    name: 'config',
-    short: 'c',
-    value: 'NAME=VALUE',
-    repeated: true,
-    description: 'Replace a topic setting of the backup. Repeatable.',
-  },
+  configOption('Replace a topic setting of the backup.'),
   ...clusterOptions,
 ];
 

@@ -14,7 +14,7 @@ import {
   overKafkaProtocol,
 } from '../../../client/cli/kafka-connection.ts';
 import { plural } from '../../../client/cli/output.ts';
-import { parseSettings } from '../../../client/cli/settings.ts';
+import { configOption, parseSettings } from '../../../client/cli/settings.ts';
 import type { Client } from '../../../client/client.ts';
 import { KafkaClient } from '../../../client/kafka/kafka-client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -52,13 +52,7 @@ export const groupsOption: CommandOption = {
 };
 
 export const newTopicOptions: readonly CommandOption[] = [
-  {
-    name: 'config',
-    short: 'c',
-    value: 'NAME=VALUE',
-    repeated: true,
-    description: "Use this topic setting instead of the source's. Repeatable.",
-  },
+  configOption("Use this topic setting instead of the source's."),
   {
     name: 'replication-factor',
     value: 'N',

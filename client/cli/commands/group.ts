@@ -17,7 +17,12 @@ import {
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import { plural } from '../output.ts';
-import { parseSettingChanges, printSettings, resetSettingOption } from '../settings.ts';
+import {
+  configOption,
+  parseSettingChanges,
+  printSettings,
+  resetSettingOption,
+} from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 
 /** How long `group list` spends on measuring lag. */
@@ -86,13 +91,7 @@ export const groupDescribeCommand: Command = {
 export const groupConfigCommand: Command = {
   positionals: ['<group>'],
   options: [
-    {
-      name: 'config',
-      short: 'c',
-      value: 'NAME=VALUE',
-      description: 'Set a group setting. Accepts durations such as 10s. Repeatable.',
-      repeated: true,
-    },
+    configOption('Set a group setting. Accepts durations such as 10s.'),
     resetSettingOption,
     ...clusterOptions,
   ],

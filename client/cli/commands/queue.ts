@@ -15,7 +15,7 @@ import {
 } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
 import { plural, type Row } from '../output.ts';
-import { parseSettingChanges, resetSettingOption } from '../settings.ts';
+import { configOption, parseSettingChanges, resetSettingOption } from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 import { toBaseUnit } from '../units.ts';
 import { parseReset, resetOptions } from './group.ts';
@@ -71,13 +71,7 @@ const settingOptions: readonly CommandOption[] = [
     value: 'POSITION',
     description: 'Where to start in a new partition: earliest or latest (initially earliest).',
   },
-  {
-    name: 'config',
-    short: 'c',
-    value: 'NAME=VALUE',
-    description: 'Any other queue setting. Repeatable.',
-    repeated: true,
-  },
+  configOption('Any other queue setting.'),
 ];
 
 export const queueCreateCommand: Command = {

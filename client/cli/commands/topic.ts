@@ -18,6 +18,7 @@ import { plural } from '../output.ts';
 import { warnIfStale } from '../progress.ts';
 import { ReassignmentRunner } from '../reassignment-runner.ts';
 import {
+  configOption,
   parseSettingChanges,
   parseSettings,
   printSettings,
@@ -25,14 +26,9 @@ import {
 } from '../settings.ts';
 import { confirmDeletion, yesOption } from '../stdin.ts';
 
-const configOption = {
-  name: 'config',
-  short: 'c',
-  value: 'NAME=VALUE',
-  description:
-    'Set a topic setting. Accepts durations such as 7d and sizes such as 1GB. Repeatable.',
-  repeated: true,
-} as const;
+const settingOption = configOption(
+  'Set a topic setting. Accepts durations such as 7d and sizes such as 1GB.',
+);
 
 /** How long `topic list` waits for current metadata. Longer than a controller election. */
 const listTimeoutMs = 10_000;
@@ -54,7 +50,7 @@ export const topicCreateCommand: Command = {
       description:
         "Replicas per partition (default: the cluster's default.replication.factor, or up to 3).",
     },
-    configOption,
+    settingOption,
     {
       name: 'assign',
       value: 'NODES',
@@ -197,7 +193,7 @@ export const topicDescribeCommand: Command = {
 export const topicAlterCommand: Command = {
   positionals: ['<topic>'],
   options: [
-    configOption,
+    settingOption,
     resetSettingOption,
     {
       name: 'partitions',
@@ -253,7 +249,7 @@ export const topicAlterCommand: Command = {
 export const topicDefaultsCommand: Command = {
   options: [
     {
-      ...configOption,
+      ...settingOption,
       description:
         'Set a default, for new topics and for existing ones without their own value. Repeatable.',
     },
