@@ -104,10 +104,8 @@ describe('a schedule', () => {
       await admin.acls.alter({ add: [acl(grant)] });
     }
     await hw.schedule('beat', everySecond);
-    const occurrences = node.root
-      .reader({ topic: 'jobs', from: 'earliest' })
-      [Symbol.asyncIterator]();
-    expect((await occurrences.next()).done).toBe(false);
+    const jobs = node.root.reader({ topic: 'jobs', from: 'earliest' })[Symbol.asyncIterator]();
+    expect((await jobs.next()).done).toBe(false);
   });
 
   it('refuses wrong options with what is accepted', async () => {
