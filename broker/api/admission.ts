@@ -19,6 +19,7 @@ import type { RouteOwner } from '../../proto/model/users.ts';
 import { attributeActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StatePools } from '../cluster/state-pools.ts';
 import type { AccessControl } from '../security/access-control.ts';
@@ -38,6 +39,14 @@ export interface AdmissionOptions {
   readonly statePools: StatePools;
   /** Overrides the defaults in `limits`. */
   readonly limits?: Partial<AdmissionLimits> | undefined;
+}
+
+/** What an API needs to admit a request, and to read or change the cluster's metadata for it. */
+export interface ApiDependencies {
+  readonly admission: Admission;
+  readonly metadata: MetadataSource;
+  readonly controller: ControllerGateway;
+  readonly clock: Clock;
 }
 
 export interface AdmissionLimits {

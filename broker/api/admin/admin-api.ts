@@ -13,7 +13,7 @@ import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { topicState } from '../../../proto/model/topic-state.ts';
-import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type {
@@ -21,15 +21,10 @@ import type {
   AdminChangeKind,
   AdminChangeResult,
   ClusterChangeKind,
-  ControllerGateway,
   EventPage,
   VoterLiveness,
 } from '../../cluster/controller-gateway.ts';
-import {
-  type MetadataSource,
-  requireLoaded,
-  waitForLatestMetadata,
-} from '../../cluster/metadata-source.ts';
+import { requireLoaded, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import {
   type AnyCoordinators,
   type UnreadableReport,
@@ -38,7 +33,7 @@ import type { QueueHolds } from '../../queue/queue-holds.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
-import { type Admission, checkClientName, scopeRequestId } from '../admission.ts';
+import { type ApiDependencies, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
 import { type BackupService, visibleBlocker } from './backup-api.ts';
@@ -62,14 +57,10 @@ import {
 } from './log-usage.ts';
 import { type RestoreRecordsRequest, restoreRecords } from './restore-records.ts';
 
-export interface AdminApiOptions {
+export interface AdminApiOptions extends ApiDependencies {
   readonly nodeId: NodeId;
-  readonly admission: Admission;
-  readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
-  readonly controller: ControllerGateway;
   readonly inspector: BatchInspector;
-  readonly clock: Clock;
   /** Returns undefined until the broker has caught up with the metadata. */
   readonly storage: () => LocalStorage | undefined;
   readonly settings: readonly SettingDescription[];

@@ -16,12 +16,11 @@ import {
   type TopicRef,
 } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairQueue } from '../../../proto/runtime/concurrency.ts';
 import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
-import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
-import { type MetadataSource, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
+import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import { emptyGroup, type GroupState } from '../../coordinator/group/core/group-state.ts';
 import type { Commit } from '../../coordinator/group/core/offsets.ts';
 import { unstablePartitions } from '../../coordinator/group/core/pending-offsets.ts';
@@ -32,7 +31,7 @@ import type { TransactionClaim } from '../../coordinator/transaction/participant
 import type { TransactionCoordinators } from '../../coordinator/transaction/transaction-coordinators.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation } from '../../security/authorizer.ts';
-import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
+import { type ApiDependencies, checkGroupName, scopeRequestId } from '../admission.ts';
 import type { OffsetAndEpoch } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import { refuseOtherGuard } from '../produce/closed-topics.ts';
@@ -66,14 +65,10 @@ import {
   toPartitionKeys,
 } from './topic-partitions.ts';
 
-export interface GroupApiOptions {
-  readonly admission: Admission;
+export interface GroupApiOptions extends ApiDependencies {
   readonly groupCoordinators: GroupCoordinators;
   readonly transactions: TransactionCoordinators;
-  readonly metadata: MetadataSource;
-  readonly controller: ControllerGateway;
   readonly partitions: HostedPartitions;
-  readonly clock: Clock;
 }
 
 export interface GroupChange {

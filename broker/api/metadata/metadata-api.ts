@@ -7,17 +7,16 @@ import { totalTextBytes } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
-import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
-import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import {
   brokerShuttingDown,
   type MetadataSource,
   waitForLatestMetadata,
   waitForRevision,
 } from '../../cluster/metadata-source.ts';
-import type { Admission } from '../admission.ts';
+import type { Admission, ApiDependencies } from '../admission.ts';
 import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
 import {
   type BrokerStatus,
@@ -28,13 +27,6 @@ import {
   splitUpdate,
   type TopicFilter,
 } from './metadata-update.ts';
-
-export interface MetadataApiOptions {
-  readonly admission: Admission;
-  readonly metadata: MetadataSource;
-  readonly controller: ControllerGateway;
-  readonly clock: Clock;
-}
 
 export interface MetadataQuery {
   /** Undefined selects all topics. */
@@ -60,9 +52,9 @@ export interface MetadataSubscription {
 const filterEntryBytes = 32;
 
 export class MetadataApi {
-  readonly #options: MetadataApiOptions;
+  readonly #options: ApiDependencies;
 
-  constructor(options: MetadataApiOptions) {
+  constructor(options: ApiDependencies) {
     this.#options = options;
   }
 
@@ -129,7 +121,7 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
   constructor(
     context: RequestContext,
     stream: ClientStream<MetadataUpdate>,
-    { admission, metadata }: MetadataApiOptions,
+    { admission, metadata }: ApiDependencies,
   ) {
     this.#stream = stream;
     this.#metadata = metadata;

@@ -9,12 +9,12 @@ import { limits } from '../../../proto/model/limits.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
+import type { ApiDependencies } from '../admission.ts';
 import type { PartitionRead } from '../fetch/partition-reader.ts';
 import { type HostedPartitions, lookUpTopic, noTopicId } from '../hosted-partitions.ts';
 import type { RequestContext } from '../request.ts';
-import type { MetadataApiOptions } from './metadata-api.ts';
 
-interface RoutingApiOptions extends MetadataApiOptions {
+interface RoutingApiOptions extends ApiDependencies {
   readonly nodeId: NodeId;
   readonly partitions: HostedPartitions;
   readonly admin: AdminApi;

@@ -14,17 +14,15 @@ import {
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import { partitionKey, type TopicIdPartition } from '../../../proto/model/ids.ts';
-import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
-import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
-import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { TransactionCoordinators } from '../../coordinator/transaction/transaction-coordinators.ts';
 import type { Acknowledger } from '../../queue/core/share-partition.ts';
 import { shareKey } from '../../queue/core/share-store.ts';
 import { ShareLeader } from '../../queue/share-leader.ts';
 import type { ShareLeaders } from '../../queue/share-leaders.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import { type ApiDependencies, checkClientName } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
 import { bareResultBytes, mapInTurns, type RequestContext } from '../request.ts';
 import { authorizeTransaction } from '../transaction/transaction-api.ts';
@@ -68,12 +66,8 @@ export interface AcknowledgedPartition {
   readonly refused: readonly RefusedRange[];
 }
 
-interface DeliveryApiOptions {
-  readonly clock: Clock;
+interface DeliveryApiOptions extends ApiDependencies {
   readonly random: Random;
-  readonly admission: Admission;
-  readonly metadata: MetadataSource;
-  readonly controller: ControllerGateway;
   readonly transactions: TransactionCoordinators;
   readonly shareLeaders: ShareLeaders;
 }

@@ -1,24 +1,17 @@
 import { isOverStateQuota } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { defaultQueueSettings } from '../../../proto/model/queue-settings.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
-import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { ShareHeartbeat } from '../../coordinator/group/core/share.ts';
 import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
-import { type Admission, checkClientName } from '../admission.ts';
+import { type ApiDependencies, checkClientName } from '../admission.ts';
 import { printableClientId } from '../group/membership-api.ts';
 import type { TopicPartitions } from '../group/topic-partitions.ts';
 import { type RequestContext, remoteHostOf } from '../request.ts';
 import type { QueueWorker } from './delivery-api.ts';
 import { authorizeQueue, ensureQueue, findQueue } from './queue-metadata.ts';
 
-export interface QueueMembershipApiOptions {
-  readonly admission: Admission;
+export interface QueueMembershipApiOptions extends ApiDependencies {
   readonly groupCoordinators: GroupCoordinators;
-  readonly metadata: MetadataSource;
-  readonly controller: ControllerGateway;
-  readonly clock: Clock;
 }
 
 interface WorkerHeartbeat extends QueueWorker {

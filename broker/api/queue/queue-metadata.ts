@@ -5,14 +5,9 @@ import { deadLetterCreationSetting } from '../../../proto/model/broker-settings.
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
 import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
-import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
-import type {
-  AdminChange,
-  ControllerGateway,
-  QueueChangeKind,
-} from '../../cluster/controller-gateway.ts';
+import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import type { AdminChange, QueueChangeKind } from '../../cluster/controller-gateway.ts';
 import {
-  type MetadataSource,
   requireLoaded,
   waitForLatestMetadata,
   waitForRevision,
@@ -20,19 +15,12 @@ import {
 import { requireQueue } from '../../queue/queue-progress.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
-import { type Admission, checkGroupName, scopeRequestId } from '../admission.ts';
+import { type ApiDependencies, checkGroupName, scopeRequestId } from '../admission.ts';
 import { type RequestContext } from '../request.ts';
-
-interface Dependencies {
-  readonly admission: Admission;
-  readonly metadata: MetadataSource;
-  readonly controller: ControllerGateway;
-  readonly clock: Clock;
-}
 
 /** A queue has the ACLs of the group of its name. This also checks the name. */
 export function authorizeQueue(
-  { admission, metadata }: Dependencies,
+  { admission, metadata }: ApiDependencies,
   context: RequestContext,
   operation: Operation,
   name: string,
@@ -44,7 +32,7 @@ export function authorizeQueue(
 
 /** Confirms a miss with the controller, since another broker may just have created the queue. */
 export async function findQueue(
-  dependencies: Dependencies,
+  dependencies: ApiDependencies,
   context: RequestContext,
   name: string,
 ): Promise<QueueImage> {
@@ -55,7 +43,7 @@ export async function findQueue(
 
 /** Applies and audits an authorized change, and resolves once this broker's metadata shows it. */
 export async function changeQueue<Kind extends QueueChangeKind>(
-  dependencies: Dependencies,
+  dependencies: ApiDependencies,
   context: RequestContext,
   kind: Kind,
   request: AdminChange<Kind>,
@@ -71,7 +59,7 @@ export async function changeQueue<Kind extends QueueChangeKind>(
 
 /** Creates a missing queue with the default settings. Kafka has no request that creates a share group. */
 export async function ensureQueue(
-  dependencies: Dependencies,
+  dependencies: ApiDependencies,
   context: RequestContext,
   name: string,
 ): Promise<void> {
@@ -90,7 +78,7 @@ export async function ensureQueue(
  * It uses the client's permissions, and creates nothing for a change that would be rejected.
  */
 export async function createDeadLetterTopic(
-  dependencies: Dependencies & { readonly admin: AdminApi },
+  dependencies: ApiDependencies & { readonly admin: AdminApi },
   context: RequestContext,
   change: AdminChange<'createQueue'> | AdminChange<'alterQueue'>,
 ): Promise<void> {

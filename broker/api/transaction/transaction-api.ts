@@ -8,14 +8,8 @@ import { type PartitionRef, producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
 import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
-import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
-import {
-  type MetadataSource,
-  requireLoaded,
-  waitForLatestMetadata,
-} from '../../cluster/metadata-source.ts';
+import { requireLoaded, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import { compilePattern } from '../../coordinator/group/patterns.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
@@ -44,19 +38,15 @@ import type {
 } from '../../coordinator/transaction/transaction-coordinators.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { ProducerDescription } from '../../storage/core/producer-state.ts';
-import { type Admission, checkClientName, checkGroupName } from '../admission.ts';
+import { type ApiDependencies, checkClientName, checkGroupName } from '../admission.ts';
 import { lookUpTopic } from '../hosted-partitions.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import { refuseIfClosed } from '../produce/closed-topics.ts';
 import type { RequestContext } from '../request.ts';
 
-export interface TransactionApiOptions {
-  readonly admission: Admission;
+export interface TransactionApiOptions extends ApiDependencies {
   readonly transactions: TransactionCoordinators;
   readonly groupCoordinators: GroupCoordinators;
-  readonly metadata: MetadataSource;
-  readonly controller: ControllerGateway;
-  readonly clock: Clock;
 }
 
 /** A request of a TV1 producer, whose connection is all that orders its transactions. */
