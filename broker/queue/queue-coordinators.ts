@@ -5,7 +5,6 @@ import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { type Steps } from '../../proto/model/steps.ts';
-import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { runSliced } from '../../proto/runtime/sliced-work.ts';
@@ -44,11 +43,7 @@ interface QueueCoordinatorsOptions extends CoordinatorRuntimeOptions {
  * Delivery pauses while a failover replays the log, so it must stay short: segments are small, and the
  * tombstone that every block leaves behind is not kept for the usual day.
  */
-const defaults = internalTopic(queuesTopic, 8, 4 * 1024 * 1024);
-const topic = {
-  ...defaults,
-  config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
-};
+const topic = internalTopic(queuesTopic, 8, 4 * 1024 * 1024, { 'delete.retention.ms': 60_000 });
 
 export function createQueueCoordinators(options: QueueCoordinatorsOptions): QueueCoordinators {
   const { calls, random, image } = options;

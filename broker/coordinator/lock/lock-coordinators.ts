@@ -4,7 +4,6 @@ import { brokerMethods } from '../../../proto/link/methods.ts';
 import { lockEpochBase } from '../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
 import type { LockGuard } from '../../../proto/model/locks.ts';
-import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   CoordinatorRuntime,
@@ -26,11 +25,9 @@ interface LockCoordinatorsOptions
  * Holders cannot renew while a failover replays the log, so it must stay short: segments are small,
  * and the tombstone that every claim leaves behind is not kept for the usual day.
  */
-const defaults = internalTopic(locksTopic, locksTopicPartitions, 2 * 1024 * 1024);
-const topic = {
-  ...defaults,
-  config: new Map([...defaults.config, ...encodeTopicConfig({ 'delete.retention.ms': 60_000 })]),
-};
+const topic = internalTopic(locksTopic, locksTopicPartitions, 2 * 1024 * 1024, {
+  'delete.retention.ms': 60_000,
+});
 
 export function createLockCoordinators(options: LockCoordinatorsOptions): LockCoordinators {
   const { brokerLeaseMs, counters, calls } = options;

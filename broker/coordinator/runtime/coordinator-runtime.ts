@@ -21,7 +21,7 @@ import { type NodeId, type PartitionNumber, partitionNumber } from '../../../pro
 import { limits } from '../../../proto/model/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
-import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
+import { encodeTopicConfig, type TopicConfig } from '../../../proto/model/topic-config.ts';
 import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
@@ -102,6 +102,7 @@ export function internalTopic(
   name: string,
   partitions: number,
   segmentBytes: number,
+  settings: TopicConfig = {},
 ): InternalTopic {
   const config = encodeTopicConfig({
     'cleanup.policy': 'compact',
@@ -109,6 +110,7 @@ export function internalTopic(
     'retention.bytes': -1,
     'segment.bytes': segmentBytes,
     'max.message.bytes': limits.maxCoordinatorBatchBytes,
+    ...settings,
   });
   return { name, partitions, config };
 }

@@ -1,20 +1,22 @@
 /** The messages that manage ACLs, SCRAM credentials and client quotas. */
 import { array, bool, bytes, defineApi, float64, int8, int16, int32, string } from '../schema.ts';
 
+const aclFilter = {
+  resourceTypeFilter: int8,
+  resourceNameFilter: string.nullable(),
+  patternTypeFilter: int8.default(3),
+  principalFilter: string.nullable(),
+  hostFilter: string.nullable(),
+  operation: int8,
+  permissionType: int8,
+};
+
 export const describeAclsApi = defineApi({
   name: 'DescribeAcls',
   key: 29,
   versions: [1, 3],
   flexibleFrom: 2,
-  request: {
-    resourceTypeFilter: int8,
-    resourceNameFilter: string.nullable(),
-    patternTypeFilter: int8.default(3),
-    principalFilter: string.nullable(),
-    hostFilter: string.nullable(),
-    operation: int8,
-    permissionType: int8,
-  },
+  request: aclFilter,
   response: {
     throttleTimeMs: int32,
     errorCode: int16,
@@ -55,17 +57,7 @@ export const deleteAclsApi = defineApi({
   key: 31,
   versions: [1, 3],
   flexibleFrom: 2,
-  request: {
-    filters: array({
-      resourceTypeFilter: int8,
-      resourceNameFilter: string.nullable(),
-      patternTypeFilter: int8.default(3),
-      principalFilter: string.nullable(),
-      hostFilter: string.nullable(),
-      operation: int8,
-      permissionType: int8,
-    }),
-  },
+  request: { filters: array(aclFilter) },
   response: {
     throttleTimeMs: int32,
     filterResults: array({
