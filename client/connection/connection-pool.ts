@@ -11,7 +11,6 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { isMisdirected, targetHeaders } from '../../proto/rpc/call-target.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type {
   CallOptions,

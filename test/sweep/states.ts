@@ -9,7 +9,6 @@ import {
 } from '../../broker/coordinator/group/core/consumer-protocol.ts';
 import { brokerSettings, leaderRateSetting } from '../../proto/model/broker-settings.ts';
 import { groupSettings } from '../../proto/model/group-settings.ts';
-import { topicId } from '../../proto/model/ids.ts';
 import { queueSettings } from '../../proto/model/queue-settings.ts';
 import { topicSettings } from '../../proto/model/topic-settings.ts';
 import { guardLockFor } from '../../proto/model/topic-state.ts';
