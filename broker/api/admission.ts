@@ -19,6 +19,7 @@ import type { RouteOwner } from '../../proto/model/users.ts';
 import { attributeActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StatePools } from '../cluster/state-pools.ts';
@@ -57,7 +58,7 @@ export interface AdmissionLimits {
 
 /** What a listener knows about a new request or stream. */
 export interface IncomingRequest
-  extends Pick<RequestContext, 'connection' | 'listener' | 'signal' | 'soon'> {
+  extends Pick<RequestContext, 'connection' | 'listener' | 'signal' | 'lane'> {
   readonly credentials: Credentials;
   /** Aborts when the connection closes. Without it, the connection does not count towards a quota. */
   readonly connectionClosed?: AbortSignal | undefined;
@@ -81,7 +82,7 @@ export function brokerContext(
   clock: Clock,
   caller: Pick<RequestContext, 'connection' | 'deadlineMs' | 'signal'>,
 ): RequestContext {
-  return { principal: brokerPrincipal, ...caller, soon: (callback) => clock.soon(callback) };
+  return { principal: brokerPrincipal, ...caller, lane: schedulerOf(clock).background };
 }
 
 export class Admission {
@@ -122,7 +123,7 @@ export class Admission {
 
   /** Authenticates a request and creates its context. Throws like `identify`. */
   admit(request: IncomingRequest): RequestContext {
-    const { connection, timeoutMs, signal, soon } = request;
+    const { connection, timeoutMs, signal, lane } = request;
     const principal = this.identify(request);
     attributeActivity(principal.name);
     return {
@@ -131,7 +132,7 @@ export class Admission {
       listener: request.listener,
       deadlineMs: this.#clock.now() + timeoutMs,
       signal,
-      soon,
+      lane,
     };
   }
 

@@ -2,7 +2,7 @@
 
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { Failure } from '../../proto/model/failure.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import type { Lane } from '../../proto/runtime/scheduler.ts';
 import type { Principal } from '../security/authenticator.ts';
 
 /** The client and lifetime of one request or stream. Created by `Admission.admit`. */
@@ -16,11 +16,8 @@ export interface RequestContext {
   readonly deadlineMs: number;
   /** Aborts when the client cancels, disconnects or reaches its deadline. */
   readonly signal: AbortSignal;
-  /**
-   * Like `clock.soon`, but within the listener's time slice for clients. Use it for expensive work
-   * after a wait that may end for hundreds of requests at once.
-   */
-  readonly soon: (callback: () => void) => void;
+  /** The client's share of the event loop, for work after a wait and for long loops. */
+  readonly lane: Lane;
 }
 
 /** The IP address that the client connects from. */
@@ -72,26 +69,32 @@ export function failureDetailBytes(failure: Failure | undefined): number {
   return bytes;
 }
 
-/** The items of a request that are served in one turn, if each takes microseconds. */
-export const itemsPerTurn = 2_000;
+/** The usual cost of one partition, offset or other item of a request. */
+export const itemMicros = 10;
 
-/** Waits for the client's next turn on the event loop. Throws if the request has ended by then. */
+/**
+ * Waits for the client's next turn on the event loop, and throws if the request has ended by then.
+ * Also use it after a wait that may end for hundreds of requests at once.
+ */
 export async function nextTurn(context: RequestContext): Promise<void> {
-  await yieldToEventLoop(context);
+  await context.lane.yield();
   context.signal.throwIfAborted();
 }
 
-/** Serves the items of a request, `itemsPerTurn` at a time. The first ones start synchronously. */
-export async function mapInTurns<Item, Result>(
+/** Serves the items of a request concurrently, a slice at a time. The first slice starts synchronously. */
+export async function serveItems<Item, Result>(
   context: RequestContext,
   items: readonly Item[],
   serve: (item: Item) => Result | Promise<Result>,
 ): Promise<Result[]> {
-  const results: Result[] = [];
-  while (results.length < items.length) {
-    if (results.length > 0) await nextTurn(context);
-    const slice = items.slice(results.length, results.length + itemsPerTurn);
-    results.push(...(await Promise.all(slice.map(serve))));
+  let results: Result[] = [];
+  const started: (Result | Promise<Result>)[] = [];
+  for (const item of items) {
+    if (started.length > 0 && context.lane.mustYield(itemMicros)) {
+      results = results.concat(await Promise.all(started.splice(0)));
+      await nextTurn(context);
+    }
+    started.push(serve(item));
   }
-  return results;
+  return results.concat(await Promise.all(started));
 }

@@ -22,7 +22,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import { toRemoteError } from '../../proto/runtime/object-store.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
@@ -242,14 +242,13 @@ async function copyOffsets(coordinator: GroupCoordinator, clock: Clock): Promise
     owner,
     entries: [...offsets],
   }));
-  const slice = new TimeSlice(clock, { maxItems: 5_000 });
+  const lane = schedulerOf(clock).background;
   const offsets: OffsetCopy[] = [];
   for (const { entries, group, owner } of groups)
     for (const [key, { offset, leaderEpoch, metadata }] of entries) {
       const { topicId, partition } = parsePartitionKey(key);
       offsets.push({ group, owner, topicId, partition, offset, leaderEpoch, metadata });
-      slice.spend(1);
-      if (slice.isExhausted) await slice.yield();
+      if (lane.mustYield(2)) await lane.yield();
     }
   return offsets;
 }

@@ -18,7 +18,7 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { hideTransactions } from '../api/fetch/transaction-filter.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import { onDamage } from './archived-log.ts';
@@ -48,6 +48,7 @@ interface OpenCopy extends Versioned<LogCopy> {
 
 const partBytes = 8 * 1024 * 1024;
 const readBytes = 1024 * 1024;
+const readMicros = 2_000;
 
 export class LogCopier {
   readonly #context: CopierContext;
@@ -174,10 +175,11 @@ export class LogCopier {
    * a key's record in favour of one beyond that offset, and the copy would have neither.
    */
   async *#readParts(from: Offset): AsyncIterable<Buffer> {
+    const lane = schedulerOf(this.#context.clock).background;
     const pending: Buffer[] = [];
     let isAtEnd = from >= this.#stableEnd();
     for (let next = from; !isAtEnd; ) {
-      await yieldToEventLoop(this.#context.clock);
+      if (lane.mustYield(readMicros)) await lane.yield();
       const below = this.#stableEnd();
       const read = await this.#replica.log.borrow(next, {
         maxBytes: readBytes,

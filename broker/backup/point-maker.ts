@@ -37,7 +37,7 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../cluster/metadata-source.ts';
@@ -263,7 +263,7 @@ export class PointMaker {
     const { clock, metadata, signal } = this.#options;
     await forEachConcurrent(partitions, concurrentCalls, async (hosted) => {
       // A call to this broker may finish without any I/O.
-      await yieldToEventLoop(clock);
+      await schedulerOf(clock).background.yield();
       await task(hosted).catch((caught: unknown) => {
         if (metadata.image.topics.has(hosted.topic.topicId))
           this.#fail(hosted, HighwaterError.from(caught).message);

@@ -29,6 +29,7 @@ import type {
   PeerAddress,
 } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 
 export interface MetadataFollowerOptions {
@@ -86,7 +87,11 @@ export class MetadataFollower {
     this.#options = options;
     this.#controllers = options.controllers;
     this.#replayUpdates = slicedJob(
-      { clock: options.clock, operation: 'metadata-update', isActive: () => !this.#isClosed },
+      {
+        lane: schedulerOf(options.clock).control,
+        operation: 'metadata-update',
+        isActive: () => !this.#isClosed,
+      },
       () => this.#replayAll(),
     );
   }

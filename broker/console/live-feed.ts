@@ -14,6 +14,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import { type Steps } from '../../proto/model/steps.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import type { ClusterStatus } from '../metrics/node-view.ts';
 import type { Resource } from '../security/authorizer.ts';
@@ -114,7 +115,9 @@ export class LiveFeed {
     const { clock } = this.#options;
     const isActive = (): boolean => this.#rows === rows;
     this.#isRunning = true;
-    slicedJob({ clock, operation: 'console-feed', isActive }, () => this.#update())();
+    slicedJob({ lane: schedulerOf(clock).background, operation: 'console-feed', isActive }, () =>
+      this.#update(),
+    )();
   }
 
   *#update(): Steps {

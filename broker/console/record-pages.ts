@@ -11,8 +11,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
 import type { RecordCursor, RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { FairQueue } from '../../proto/runtime/concurrency.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { FairSemaphore } from '../../proto/runtime/concurrency.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import { IndexedBatch } from '../queue/indexed-batch.ts';
 import { type BatchInspector } from '../storage/compression/batch-inspector.ts';
@@ -103,18 +103,19 @@ export type ReadRecords = (
  * over a shared connection, so a hundred at once would all time out.
  */
 export function createRecordPageReader(clock: Clock): ReadRecords {
-  const queue = new FairQueue<string>();
+  const queue = new FairSemaphore(clock, { each: 2 });
   const throttle = new TokenBucket(clock, searchBytesPerSecond);
   return async (client, query, requestSignal, open) => {
     const { topic, partition, replica } = query;
     const timeout = new AbortController();
     const timer = clock.after(timeoutMs, () => timeout.abort());
     const signal = AbortSignal.any([timeout.signal, requestSignal]);
-    const context = { signal, soon: (callback: () => void) => clock.soon(callback) };
     try {
       const queueKey = `${topic}/${partition} at ${replica}`;
-      return await queue.run(queueKey, context, () =>
-        readPage(client, query, open, { clock, throttle, signal }),
+      return await queue.run(
+        queueKey,
+        () => readPage(client, query, open, { clock, throttle, signal }),
+        signal,
       );
     } catch (caught) {
       if (!timeout.signal.aborted) throw caught;
@@ -155,7 +156,7 @@ async function readPage(
   const { partition, count, search } = query;
   const records: RecordView[] = [];
   const scanned = { scannedRecords: 0, scannedBytes: 0 };
-  const slice = new TimeSlice(clock, { maxMs: 2 });
+  const lane = schedulerOf(clock).background;
   let deadlineMs: number | undefined;
   let responseBytes = 0;
   let next: string | null = null;
@@ -191,7 +192,7 @@ async function readPage(
       scanned.scannedBytes += bytes;
       if (search !== undefined)
         await throttle.take(bytes + itemOverheadBytes * (1 + parts.headers.length));
-      if (slice.isExhausted) await slice.yield();
+      if (lane.mustYield()) await lane.yield();
     }
   }
   return { records, next, ...scanned, isTruncated: false };

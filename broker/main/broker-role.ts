@@ -9,7 +9,7 @@ import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import type { SettingDescription } from '../../proto/model/setting.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { type BrokerApi, createBrokerApi } from '../api/broker-api.ts';
 import { hostedPartitions } from '../api/hosted-partitions.ts';
 import { TrafficStats } from '../api/traffic.ts';
@@ -182,7 +182,7 @@ export class BrokerRole {
   #createOwnership(): Ownership | undefined {
     const { objectStore, clock, random } = this.#options.runtime;
     if (objectStore === undefined) return undefined;
-    const bucket = new BackupBucket(objectStore, () => yieldToEventLoop(clock));
+    const bucket = new BackupBucket(objectStore, schedulerOf(clock).background.yield);
     return new Ownership(bucket, { clock, random, image: () => this.image });
   }
 

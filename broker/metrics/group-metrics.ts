@@ -10,8 +10,8 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { type NodeId, parsePartitionKey } from '../../proto/model/ids.ts';
 import type { Steps } from '../../proto/model/steps.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
-import { runSliced } from '../../proto/runtime/sliced-work.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../proto/runtime/sliced-work.ts';
 import {
   type PartitionLag,
   snapshotPositions,
@@ -117,7 +117,8 @@ async function measureGroups(
   // A node that is cut off may have been replaced as coordinator, and would report old offsets.
   if (image === undefined || !node.isInTouch())
     return { records: [], seconds: [], incompleteGroups: 0 };
-  const positions = await runSliced(node.clock, listPositions(node, image));
+  const lane = schedulerOf(node.clock).background;
+  const positions = await runSteps(lane, listPositions(node, image));
   const measurements = Array.from(
     image.brokers.values(),
     async ({ nodeId, peerHost: host, peerPort: port }) => {
@@ -130,7 +131,7 @@ async function measureGroups(
     },
   );
   await Promise.allSettled(measurements);
-  return runSliced(node.clock, summarize(positions));
+  return runSteps(lane, summarize(positions));
 }
 
 function* listPositions(node: NodeView, image: MetadataImage): Steps<Positions> {
@@ -186,18 +187,18 @@ export class ConsumerLagMeter {
   async measure(positions: readonly ConsumerPosition[]): Promise<readonly ConsumerLag[]> {
     const node = this.#node;
     const { clock } = node;
-    const counted = await runSliced(clock, countLags(node, positions));
+    const lane = schedulerOf(clock).background;
+    const counted = await runSteps(lane, countLags(node, positions));
     if (this.#inFlight >= maxConcurrentMeasurements) return counted;
     this.#inFlight++;
-    // Reads from the tail cache never wait, so they would otherwise block the event loop.
-    const slice = new TimeSlice(clock, { maxMs: 2 });
     const deadline = { clock, endMs: clock.now() + readBudgetMs };
     const timed = measureLargestLags(
       counted,
       deadline,
       ({ lagRecords = 0 }) => lagRecords,
       async (lag) => {
-        if (slice.isExhausted) await slice.yield();
+        // Reads from the tail cache never wait, so they would otherwise block the event loop.
+        if (lane.mustYield()) await lane.yield();
         return withByteAndTimeLag(lag, node.replica(lag.topicId, lag.partition), clock);
       },
     );

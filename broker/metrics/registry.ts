@@ -6,7 +6,8 @@
 
 import { runToEnd, type Steps } from '../../proto/model/steps.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { runSliced } from '../../proto/runtime/sliced-work.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../proto/runtime/sliced-work.ts';
 
 export type Labels = Readonly<Record<string, string | number>>;
 
@@ -89,7 +90,7 @@ export class MetricsRegistry {
   /** Renders all metrics in registration order. With a clock, they are read over several ticks. */
   async render(isVisible: SeriesFilter = () => true, clock?: Clock): Promise<string> {
     const run = async <Result>(steps: Steps<Result>): Promise<Result> =>
-      clock === undefined ? runToEnd(steps) : runSliced(clock, steps);
+      clock === undefined ? runToEnd(steps) : runSteps(schedulerOf(clock).background, steps);
     const blocks = await run(this.#readAll(isVisible, run));
     return `${(await Promise.all(blocks)).join('\n')}\n`;
   }

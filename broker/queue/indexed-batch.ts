@@ -13,14 +13,14 @@ import {
 } from '../../proto/records/batch-layout.ts';
 import { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { RawRecords } from '../storage/cleaner/batch-rewrite.ts';
 import { type LogAccess } from './queue-logs.ts';
 
 /** Larger slices are sent uncompressed, because compressing them would block the event loop. */
 const maxRecompressedBytes = 256 * 1024;
 /** A small compressed batch can hold millions of records. */
-const recordsPerTick = 100_000;
+const recordsPerStep = 1_000;
 const objectOverheadBytes = 700;
 
 export class IndexedBatch {
@@ -52,11 +52,12 @@ export class IndexedBatch {
       bytes.subarray(header.at, header.at + header.byteLength),
       records,
     );
+    const lane = schedulerOf(clock).current;
     const raw = new RawRecords({ bytes: records, from: 0, to: records.length }, header.recordCount);
     for (let index = 0; raw.next(); index++) {
       batch.#deltas[index] = raw.offsetDelta;
       batch.#starts[index] = raw.start;
-      if ((index + 1) % recordsPerTick === 0) await yieldToEventLoop(clock);
+      if (index % recordsPerStep === 1 && lane.mustYield(recordsPerStep / 10)) await lane.yield();
     }
     return batch;
   }

@@ -7,7 +7,8 @@ import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { type Steps } from '../../proto/model/steps.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { runSliced } from '../../proto/runtime/sliced-work.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../proto/runtime/sliced-work.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import { Coordinator, type CoordinatorOptions } from '../coordinator/runtime/coordinator.ts';
 import {
@@ -118,7 +119,7 @@ class QueueCoordinator extends Coordinator<ShareStore, QueueRecord> {
   /** Returns every share partition, each as it was at one instant, once that state is committed. */
   async readAll(): Promise<SharesCopy> {
     this.checkReady();
-    const copy = await runSliced(this.#clock, copyShares(this.state));
+    const copy = await runSteps(schedulerOf(this.#clock).background, copyShares(this.state));
     return this.readCommitted(() => copy);
   }
 

@@ -14,7 +14,8 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionRef } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
-import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
@@ -317,11 +318,10 @@ export class ShareLeader {
       stored.scanEpoch === 0 ? undefined : this.#replica.endOfEpoch(stored.scanEpoch);
     const scanOffset = offset(Math.min(stored.scanOffset, epochEnd?.offset ?? stored.scanOffset));
     const share = new SharePartition(scanOffset, this.#policy(), this.#now());
-    const slice = new TimeSlice(clock, { maxItems: maxUnstoredBlocks });
+    const lane = schedulerOf(clock).background;
     for await (const block of this.#session.blocks()) {
       share.restore(block, stored.startOffset);
-      slice.spend(1);
-      if (slice.isExhausted) await slice.yield();
+      if (lane.mustYield(150)) await lane.yield();
     }
     this.#storedDeadCount = stored.deadCount;
     this.#share = share;

@@ -16,6 +16,7 @@ import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import { brokerShuttingDown } from '../cluster/metadata-source.ts';
@@ -67,7 +68,7 @@ export class ShareLeaders {
       overflow: 'count',
     });
     const job = {
-      clock: options.clock,
+      lane: schedulerOf(options.clock).background,
       operation: 'queue-maintenance',
       isActive: () => !options.metadata.isClosed,
     };

@@ -10,7 +10,8 @@ import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import type { Steps } from '../../proto/model/steps.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { runSliced } from '../../proto/runtime/sliced-work.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../proto/runtime/sliced-work.ts';
 import { type ShareId, shareKey } from './core/share-store.ts';
 import type { ShareLeaderOptions } from './share-leader.ts';
 import { listShares } from './share-session.ts';
@@ -61,7 +62,8 @@ export class ShareOpener {
   }
 
   async #openQueue(queue: QueueImage): Promise<void> {
-    const unopened = await runSliced(this.#options.clock, this.#findUnopened(queue));
+    const lane = schedulerOf(this.#options.clock).background;
+    const unopened = await runSteps(lane, this.#findUnopened(queue));
     if (unopened.length === 0) return;
     const stored = await this.#listStored(queue);
     let isRefused = false;

@@ -9,7 +9,7 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { CompactionReport } from '../storage/cleaner/log-compactor.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
@@ -123,7 +123,7 @@ export class CompactionQueue {
   }
 
   async #runFirst(lane: Lane): Promise<void> {
-    await yieldToEventLoop(this.#options.clock);
+    await schedulerOf(this.#options.clock).background.yield();
     const [entry] = lane.entries;
     if (entry === undefined || this.#throttle.isClosed) return;
     const outcome = await this.#runPass(entry.driver, lane);

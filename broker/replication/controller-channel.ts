@@ -19,7 +19,7 @@ import {
   leaderEpoch,
   offset,
 } from '../../proto/model/offset.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { epochAt } from '../storage/core/epoch-history.ts';
 import type { IsrProposal, SendElectionReport } from './core/effects.ts';
 import { proposalReason } from './core/proposals.ts';

@@ -9,7 +9,7 @@
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
@@ -55,7 +55,6 @@ const healthCheckMs = 5_000;
 const deletionCheckMs = 10_000;
 /** The space that a failed replica needs in order to be reopened. */
 const minReopenBytes = 1024 * 1024;
-const replicasPerSlice = 500;
 
 export class LogMaintenance {
   readonly counts: MaintenanceCounts = {
@@ -239,11 +238,10 @@ export class LogMaintenance {
 
   /** Runs a task on one replica after another. A failure is logged and does not stop the pass. */
   async #runTask(task: Task, drivers = [...this.#options.hosted.replicas()]): Promise<void> {
-    const slice = new TimeSlice(this.#options.clock, { maxItems: replicasPerSlice });
-    await slice.yield();
+    const lane = schedulerOf(this.#options.clock).background;
+    await lane.yield();
     for (const driver of drivers) {
-      if (slice.isExhausted) await slice.yield();
-      slice.spend(1);
+      if (lane.mustYield(20)) await lane.yield();
       if (this.#isStopped) return;
       try {
         if (task.isDue(driver)) await task.run(driver);

@@ -20,8 +20,8 @@ import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Steps } from '../../proto/model/steps.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
-import { inSlices } from '../../proto/runtime/time-slicing.ts';
 import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
@@ -71,7 +71,7 @@ export class ReplicaManager {
   constructor(options: ReplicaManagerOptions) {
     this.#options = options;
     this.#configureRest = slicedJob(
-      { clock: options.node.clock, operation: 'topic-defaults' },
+      { lane: schedulerOf(options.node.clock).background, operation: 'topic-defaults' },
       () => this.#applyDefaults(),
     );
     this.#repair = new ReplicaRepair(options.nodeId);
@@ -310,7 +310,9 @@ export class ReplicaManager {
     const { logs } = this.#options;
     const missing = keys.filter((key) => this.#assignment(key) && logs.get(key) === undefined);
     if (missing.length > 0) await this.#provisioner.create(missing);
-    for await (const key of inSlices(keys, this.#options.node.clock)) {
+    const lane = schedulerOf(this.#options.node.clock).background;
+    for (const key of keys) {
+      if (lane.mustYield(100)) await lane.yield();
       const assignment = this.#assignment(key);
       const log = assignment && logs.get(key);
       if (log === undefined || assignment === undefined || this.#former.isChanging(key)) continue;

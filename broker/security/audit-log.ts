@@ -14,7 +14,7 @@ import { invariant } from '../../proto/model/invariant.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import type { Principal } from './authenticator.ts';
 
@@ -149,7 +149,7 @@ export class AuditLog {
         : { requestText: text, part, isLast };
       this.#logger.info(`audit-${kind}`, message, { ...fields, ...content, sequence });
       if (!isWhole || !isWithinLimit) await this.#pace.take(lineOverheadLength + text.length);
-      if (!isLast) await yieldToEventLoop(this.#clock);
+      if (!isLast) await schedulerOf(this.#clock).background.yield();
     }
   }
 

@@ -9,7 +9,7 @@ import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { batchPerTick, outputStages, TickAllowance } from '../../proto/runtime/time-slicing.ts';
+import { batchPerTick, outputStages } from '../../proto/runtime/tick.ts';
 import { BatchInspector, type InspectionWorker } from './compression/batch-inspector.ts';
 import type { DataDirectory } from './data-directory.ts';
 import { DiskSpace } from './disk-space.ts';
@@ -88,8 +88,6 @@ export interface LogContext extends BaseContext {
   readonly space: DiskSpace;
   readonly indexes: IndexStore;
   readonly buffers: ReadBufferPool;
-  /** The bytes that may still be read from the page cache on the event loop. */
-  readonly inlineReads: TickAllowance;
   readonly tails: TailCache;
   readonly pendingMemory: PendingBatchMemory;
   readonly journal: FlushJournal;
@@ -179,7 +177,6 @@ export async function createLogContext(
     space,
     indexes: new IndexStore(options.index, clock, onFatal),
     buffers: new ReadBufferPool(limits.maxPooledReadBytes),
-    inlineReads: new TickAllowance(clock, limits.maxInlineReadBytes),
     tails: new TailCache(limits.tailCacheBytes),
     pendingMemory: new PendingBatchMemory(limits.maxUnstoredBytes / 2),
     journal,

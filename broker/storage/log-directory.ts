@@ -9,7 +9,7 @@ import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import { inSlices } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import type { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 import {
   type CompactionReport,
@@ -300,8 +300,10 @@ export class LogDirectory {
   }
 
   async #abandon(keys: readonly TopicIdPartition[]): Promise<void> {
-    // Closing thousands of logs in one event-loop tick would cost the node its lease.
-    for await (const key of inSlices(keys, this.#context.clock)) {
+    const lane = schedulerOf(this.#context.clock).background;
+    for (const key of keys) {
+      // Closing thousands of logs in one event-loop tick would cost the node its lease.
+      if (lane.mustYield(100)) await lane.yield();
       const log = this.#logs.get(logName(key));
       if (log === undefined) continue;
       this.#logs.delete(logName(key));

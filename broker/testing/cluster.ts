@@ -14,7 +14,7 @@ import { createNodeConfig } from '../../proto/model/node-settings.ts';
 import { rejectFakeTimers } from '../../proto/runtime/node/fake-timers.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../proto/runtime/tick.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
 import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
 import { createFaultyRuntime, type FaultInjector } from './faults/faulty-runtime.ts';
@@ -229,7 +229,7 @@ export class Cluster implements AsyncDisposable {
     this.#stop.abort();
     // kafkajs resolves `disconnect` before its sockets have closed, and logs a reset as an error.
     // The close takes a tick each to be sent, received and answered.
-    for (let tick = 0; tick < 3; tick++) await yieldToEventLoop(nodeClock);
+    for (let tick = 0; tick < 3; tick++) await endOfTick(nodeClock);
     await Promise.all(this.#layout.nodes.map(({ id }) => this.kill(id)));
     if (this.#options.data === undefined)
       await rm(this.#directory, { recursive: true, force: true, maxRetries: 5 });

@@ -5,7 +5,7 @@
 
 import type { TopicImage } from '../../proto/metadata/image.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
-import { inSlices } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type { RemoteTiers } from '../replication/replica-manager.ts';
 import { TieredPartition } from './tiered-partition.ts';
@@ -52,8 +52,11 @@ export class TieringManager implements RemoteTiers {
     this.close();
     const wait = { clock, deadlineMs: clock.now() + timeoutMs };
     const uploads: Promise<boolean>[] = [];
-    for await (const partition of inSlices(partitions, clock))
+    const lane = schedulerOf(clock).background;
+    for (const partition of partitions) {
+      if (lane.mustYield(100)) await lane.yield();
       uploads.push(partition.uploadTail(wait));
+    }
     const failed = (await Promise.all(uploads)).filter((isUploaded) => !isUploaded).length;
     if (failed > 0)
       logger.warn(
@@ -70,8 +73,11 @@ export class TieringManager implements RemoteTiers {
   }
 
   async #checkAll(): Promise<void> {
-    for await (const replica of inSlices([...this.#partitions.keys()], this.#context.clock))
+    const lane = schedulerOf(this.#context.clock).background;
+    for (const replica of [...this.#partitions.keys()]) {
+      if (lane.mustYield(100)) await lane.yield();
       this.#partitions.get(replica)?.check();
+    }
     if (this.#partitions.size > 0) this.#armTimer();
   }
 

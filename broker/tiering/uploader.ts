@@ -11,7 +11,8 @@ import { invariant } from '../../proto/model/invariant.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { endOfTick } from '../../proto/runtime/tick.ts';
 import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
 import { continuesUploaded } from '../replication/core/uploaded-log.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
@@ -208,7 +209,7 @@ export class Uploader {
     while (!replica.isLeader && !this.#options.isFinal) {
       const producers = await this.#producersAtEnd(manifest);
       await replica.log.pendingChanges;
-      await yieldToEventLoop(this.#context.clock);
+      await endOfTick(this.#context.clock);
       this.#requireElected();
       if (producers !== undefined) replica.log.seedProducers(producers);
       replica.step({ kind: 'manifest-claimed', leaderEpoch: this.epoch, uploaded: manifest });
@@ -337,7 +338,7 @@ export class Uploader {
         invariant(read.bytes > 0, 'the last stable offset must lie between two batches');
         builder.add(Buffer.concat(read.buffers), read.aborted?.list() ?? []);
         read.release();
-        await yieldToEventLoop(context.clock);
+        await schedulerOf(context.clock).background.yield();
       }
       const object = builder.finish(context.options.image().nextProducerId);
       const next = await this.#bucket.writeObject(manifest, object, signal);

@@ -2,7 +2,7 @@
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { nearestWord } from '../../proto/model/nearest-word.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../proto/runtime/tick.ts';
 import type { ClientRuntime } from '../connection/connection-pool.ts';
 import { commonOptions, parseArguments } from './arguments.ts';
 import {
@@ -127,7 +127,7 @@ export async function runCommand(
   );
   // A failure of the last write is emitted one event-loop tick later.
   const clock = commandClock(host);
-  await yieldToEventLoop(clock);
+  await endOfTick(clock);
   const outputError: unknown = outputFailed.signal.reason;
   // A closed pipe, as with `| head`, is not a failure.
   if (!(outputError instanceof Error) || outputError instanceof OutputClosed) return code;

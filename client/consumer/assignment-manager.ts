@@ -18,7 +18,7 @@ import {
   type TopicPartition,
 } from '../../proto/model/ids.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { describeCause, stallMs } from '../client-log.ts';
 import { formatPartition, leaderOf } from '../metadata/cluster-view.ts';
 import type { Fetcher } from '../reader/fetcher.ts';

@@ -24,7 +24,7 @@ import type { Timer } from '../../proto/runtime/clock.ts';
 import { type FailedAttempts, retry } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, RpcHeaders, RpcStream } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import type { GroupCoordinatorClient } from '../context/group-coordinator-client.ts';
 import { isTransient } from '../errors.ts';

@@ -8,7 +8,7 @@ import {
   type OffsetResult,
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../proto/runtime/tick.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
 import { raceAbort } from '../waiting.ts';
 import { SharedBackoff } from './shared-backoff.ts';
@@ -71,8 +71,7 @@ export class ListOffsetsBatcher {
     const existing = this.#pending.get(key);
     if (existing !== undefined && existing.queries.length < maxQueriesPerRequest) return existing;
     const queries: OffsetQuery[] = [];
-    const endOfTick = yieldToEventLoop(this.#runtime.clock);
-    const results = endOfTick.then(async () => {
+    const results = endOfTick(this.#runtime.clock).then(async () => {
       this.#pending.delete(key);
       const request = { partitions: queries, level };
       const limits = { timeoutMs: listOffsetsTimeoutMs };

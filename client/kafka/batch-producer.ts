@@ -11,7 +11,7 @@ import { findCodec, loadCompression } from '../../proto/records/compression/code
 import { type CompressionName, compressionId } from '../../proto/records/compression-id.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { partitionForKey } from '../producer/core/partitioner.ts';
 import { checkKafkaResult, isKafkaError, toKafkaError } from './errors.ts';
 import { type KafkaClient, kafkaTimeoutMs, retryDelayMs } from './kafka-client.ts';

@@ -21,7 +21,7 @@ import { SequenceMap } from '../../proto/model/queue.ts';
 import type { CompressionCodec } from '../../proto/records/compression/codec.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import type { ConnectionPool, SharedChannel } from '../connection/connection-pool.ts';
 import { LivenessMonitor, probeBroker } from '../connection/liveness.ts';
 import { isDenial } from '../errors.ts';

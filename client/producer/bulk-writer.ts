@@ -1,7 +1,7 @@
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { TimeSlice, yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { type Lane, schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { estimateRecordBytes, type ProducerRecord } from '../records/producer-record.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import type { GroupWaiter } from './batch-waiters.ts';
@@ -24,9 +24,9 @@ interface BulkHost {
 
 /**
  * Requests are sent between event-loop ticks, so a caller that always has another record must be
- * made to yield. Yielding more often would produce smaller, less efficient batches.
+ * made to yield. At this rate it does so every 4 MB. More often would produce smaller, less efficient batches.
  */
-const maxBytesPerTick = 4 * 1024 * 1024;
+const bytesPerMicro = 4_096;
 
 /**
  * Writes many records without a promise for each, for imports and pipelines. A failure is reported
@@ -40,7 +40,9 @@ const maxBytesPerTick = 4 * 1024 * 1024;
 export class BulkWriter implements AsyncDisposable {
   readonly #host: BulkHost;
   readonly #acks: Acks;
-  readonly #slice: TimeSlice;
+  readonly #lane: Lane;
+  /** Shared by the writes of a caller that does not wait for it. */
+  #turn: Promise<void> | undefined;
   #written = 0;
   #fallbacks = 0;
   #failed = 0;
@@ -63,7 +65,7 @@ export class BulkWriter implements AsyncDisposable {
   constructor(host: BulkHost, acks: Acks) {
     this.#host = host;
     this.#acks = acks;
-    this.#slice = new TimeSlice(host.clock, { maxBytes: maxBytesPerTick });
+    this.#lane = schedulerOf(host.clock).producer;
   }
 
   /** Records acknowledged so far. */
@@ -85,10 +87,10 @@ export class BulkWriter implements AsyncDisposable {
     if (this.#error !== undefined) throw this.#failure(this.#error);
     const encoded = encodeRecord(record);
     const backpressure = this.#host.append(encoded, this.#acks, this.#group);
-    this.#slice.spend(1, estimateRecordBytes(encoded));
-    if (backpressure !== undefined || !this.#slice.isExhausted) return backpressure;
-    this.#slice.reset();
-    return yieldToEventLoop(this.#host.clock);
+    const mustYield = this.#lane.mustYield(estimateRecordBytes(encoded) / bytesPerMicro);
+    if (backpressure !== undefined || !mustYield) return backpressure;
+    this.#turn ??= this.#lane.yield().then(() => (this.#turn = undefined));
+    return this.#turn;
   }
 
   /** Resolves when everything written before is acknowledged; rejects if anything failed. */

@@ -7,7 +7,7 @@ import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { LockGuard } from '../../proto/model/locks.ts';
 import { abortError, throwIfAborted } from '../../proto/runtime/abort.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../proto/runtime/tick.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { rethrowAtCaller } from '../errors.ts';
@@ -383,7 +383,7 @@ export class Producer implements AsyncDisposable {
     await this.#closeDeadline.wait(flushed.then(() => this.#sender.finish()));
     this.#shutDown(closed);
     // Lets the failed sends reject before this call resolves.
-    await yieldToEventLoop(this.#context.runtime.clock);
+    await endOfTick(this.#context.runtime.clock);
     this.#onClosed();
   }
 

@@ -19,7 +19,8 @@ import { type TopicSettings } from '../../proto/model/topic-settings.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { missingKeyError } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { oncePerTick, TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { type Lane, schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import {
   copyRecord,
@@ -56,8 +57,8 @@ type NewBatch = DeliveryTerms &
     readonly settings: TopicSettings;
   };
 
-/** At most about a millisecond of work, for both large and small records. */
-const sliceLimits = { maxBytes: 1024 * 1024, maxItems: 4096 };
+/** A slice lasts a millisecond, which is enough for this many small records or bytes of large ones. */
+const perSlice = { records: 4096, bytes: 1024 * 1024 };
 /** How much older a record may get before a broker checks its timestamp. */
 const transitMarginMs = 60_000;
 /** Sharing a batch may shift a record's deadline by this fraction of the delivery timeout. */
@@ -73,9 +74,9 @@ export class RecordAccumulator {
   readonly #backlog = new RecordBacklog();
   readonly #incomplete = new IncompleteBatches();
   readonly #stop = new AbortController();
-  readonly #slice: TimeSlice;
-  /** Starts a new time slice after this tick, and continues draining the backlog. */
+  readonly #lane: Lane;
   readonly #drainSoon: () => void;
+  #isYielding = false;
   #bytesHeld = 0;
   #isDraining = false;
   #capacityWaiters: (() => void)[] = [];
@@ -98,11 +99,8 @@ export class RecordAccumulator {
       () => maxBufferBytes - this.#bytesHeld,
       maxBufferBytes / 8,
     );
-    this.#slice = new TimeSlice(this.#clock, sliceLimits);
-    this.#drainSoon = oncePerTick(this.#clock, () => {
-      this.#slice.reset();
-      this.#drain();
-    });
+    this.#lane = schedulerOf(this.#clock).producer;
+    this.#drainSoon = oncePerTick(this.#clock, () => this.#drain());
   }
 
   /** False while any record waits for memory, or many wait for metadata. */
@@ -218,7 +216,7 @@ export class RecordAccumulator {
     const { send } = entry;
     const deadlineMs = send.deadlineMs ?? this.#deadlineMs();
     while (entry.next < send.records.length) {
-      if (this.#bytesHeld >= this.#settings.maxBufferBytes || this.#slice.isExhausted) return false;
+      if (this.#bytesHeld >= this.#settings.maxBufferBytes || this.#isYielding) return false;
       const record = send.records[entry.next] as ProducerRecord;
       if (send.atomic === undefined) this.#appendRun(entry, record, deadlineMs);
       else {
@@ -331,8 +329,8 @@ export class RecordAccumulator {
     const number = open.partition.partition;
     if (topic.open[number] !== open) return 0;
     const before = open.byteLength;
-    const bytesEnd = Math.min(this.#settings.targetBatchBytes, before + this.#slice.remainingBytes);
-    const end = Math.min(records.length, from + this.#slice.remainingItems);
+    const bytesEnd = Math.min(this.#settings.targetBatchBytes, before + perSlice.bytes);
+    const end = Math.min(records.length, from + perSlice.records);
     let next = from;
     try {
       for (; next < end && open.byteLength < bytesEnd; next++) {
@@ -394,8 +392,13 @@ export class RecordAccumulator {
   }
 
   #spend(records: number, bytes: number): void {
-    this.#slice.spend(records, bytes);
-    this.#drainSoon();
+    const micros = 1_000 * Math.max(records / perSlice.records, bytes / perSlice.bytes);
+    if (!this.#lane.mustYield(micros) || this.#isYielding) return;
+    this.#isYielding = true;
+    this.#lane.soon(() => {
+      this.#isYielding = false;
+      this.#drain();
+    });
   }
 
   #resolveTopic(

@@ -19,7 +19,7 @@ import { type Offset, offset } from '../../proto/model/offset.ts';
 import { backoffCeilingMs } from '../../proto/runtime/backoff.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { FailedAttempts } from '../../proto/runtime/retry.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { ReadRecord } from '../records/read-record.ts';
 import type { ReceivedRecord } from './receiver.ts';

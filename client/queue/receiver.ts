@@ -22,7 +22,7 @@ import { compressionNames } from '../../proto/records/compression-id.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { stallMs } from '../client-log.ts';
 import { isDenial, isTransient } from '../errors.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';

@@ -5,11 +5,12 @@
  * never let a timer fire. Consumers in the process would send no heartbeats or commits, lose their
  * sessions, and reprocess the same records forever.
  *
- * A `TimeSlice` alone is not enough. A heartbeat needs several ticks to be sent and answered, so
- * after a long CPU-bound record, delivery also pauses for a fraction of the time that it took.
+ * The time here is the application's, which the scheduler does not manage. Yielding alone is not
+ * enough either: a heartbeat needs several ticks to be sent and answered, so after a long
+ * CPU-bound record, delivery also pauses for a fraction of the time that it took.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../proto/runtime/tick.ts';
 
 /** Delivery yields after at most twice this long, plus the time of the current record. */
 const sliceMs = 10;
@@ -40,7 +41,7 @@ export class EventLoopGuard {
     if (nowMs - this.#sliceStartMs < sliceMs) return undefined;
     if (this.#nextTick !== undefined) return this.#nextTick;
     this.#sliceStartMs = nowMs;
-    this.#nextTick = yieldToEventLoop(this.#clock).then(() => {
+    this.#nextTick = endOfTick(this.#clock).then(() => {
       this.#nextTick = undefined;
     });
     return undefined;

@@ -15,7 +15,7 @@ import { type NodeId, partitionKey } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import type { ConnectionPool } from '../connection/connection-pool.ts';
 import { LivenessMonitor } from '../connection/liveness.ts';
 import type { ClientContext } from '../context/client-context.ts';

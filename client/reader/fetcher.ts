@@ -14,7 +14,7 @@ import type {
 import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
-import { oncePerTick } from '../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { describeCause, stallMs } from '../client-log.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { SharedBackoff } from '../context/shared-backoff.ts';

@@ -24,6 +24,7 @@ import type {
   PeerIdentity,
 } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
 import type {
   AppliedChange,
@@ -87,7 +88,7 @@ export class MetadataPublisher implements MetadataWatcher {
       hasCredit: true,
       publish: slicedJob(
         {
-          clock: this.#clock,
+          lane: schedulerOf(this.#clock).control,
           operation: 'metadata-publish',
           isActive: () => this.#subscribers.has(subscriber),
         },

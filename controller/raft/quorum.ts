@@ -15,8 +15,8 @@ import { beginActivity } from '../../proto/runtime/activity.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
-import { runSliced } from '../../proto/runtime/sliced-work.ts';
-import { TimeSlice } from '../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../proto/runtime/sliced-work.ts';
 import type { ApplyEffect, Effect, PersistEffect, SendEffect } from './core/effects.ts';
 import { type DiskSlack, type Input, type InputBody, type VoterChange } from './core/inputs.ts';
 import { createMember, nextTimerAt, step } from './core/raft.ts';
@@ -198,7 +198,7 @@ export class Quorum {
     this.#queue.push({ input, done });
     if (this.#isRunning) return;
     this.#isRunning = true;
-    this.#options.clock.soon(() => void this.#run());
+    schedulerOf(this.#options.clock).control.soon(() => void this.#run());
   }
 
   async #run(): Promise<void> {
@@ -234,10 +234,10 @@ export class Quorum {
     }
     this.#send(late);
     beginActivity('metadata-commit');
-    const slice = new TimeSlice(this.#options.clock, { maxMs: applySliceMs });
+    const lane = schedulerOf(this.#options.clock).control;
     for (const effect of applies.flatMap(oneEntryEach)) {
       // A member that has become active must tell its watchers before it serves a request.
-      if (slice.isExhausted && effect.kind === 'committed' && !this.isActive) await slice.yield();
+      if (effect.kind === 'committed' && !this.isActive && lane.mustYield()) await lane.yield();
       if (this.#isStopped) return;
       this.#apply(effect);
     }
@@ -284,7 +284,7 @@ export class Quorum {
   #maybeSnapshot(): void {
     const steps = this.#stateMachine.maybeSnapshot();
     if (steps === undefined) return;
-    runSliced(this.#options.clock, steps).then(
+    runSteps(schedulerOf(this.#options.clock).background, steps).then(
       (taken) => {
         if (!this.#isStopped) this.#enqueueIfSpace({ kind: 'snapshot-taken', ...taken });
       },
@@ -331,8 +331,6 @@ export class Quorum {
     return this.#options.random.below(2 ** 32) / 2 ** 32;
   }
 }
-
-const applySliceMs = 25;
 
 /** Splits a commit, which after a restart covers the whole log since the last snapshot. */
 function oneEntryEach(effect: ApplyEffect): ApplyEffect[] {

@@ -16,17 +16,16 @@ import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { encodeChange, type MetadataRecord } from '../../proto/metadata/records.ts';
 import { replay } from '../../proto/metadata/replay.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 import { beginActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { yieldToEventLoop } from '../../proto/runtime/time-slicing.ts';
+import { type Lane, schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { withIsrChanges } from '../events/core/isr-changes.ts';
 import type { Decided, EventDraft, Outcome, Rejection } from './core/decision.ts';
 
 /** The replicated metadata log, as the queue needs it. */
 export interface MetadataLog {
-  readonly clock: Pick<Clock, 'now' | 'soon'>;
+  readonly clock: Clock;
   readonly image: MetadataImage;
   /** This controller leads and has applied everything before its term. */
   readonly isActive: boolean;
@@ -64,11 +63,13 @@ export class DecisionQueue {
   readonly #clusterQueue: QueuedDecision[] = [];
   readonly #clientQueue: QueuedDecision[] = [];
   #isRunning = false;
-  /** Time spent deciding and replaying client requests since the last yield to the event loop. */
-  #clientWorkMs = 0;
+  readonly #lane: Lane;
+  /** Whether client requests wait for their next turn on the event loop. */
+  #isYielding = false;
 
   constructor(log: MetadataLog) {
     this.#log = log;
+    this.#lane = schedulerOf(log.clock).background;
   }
 
   decide<Response>(decide: Decision<Response>): Promise<Committed<Response>> {
@@ -106,36 +107,37 @@ export class DecisionQueue {
 
   async #run(): Promise<void> {
     this.#isRunning = true;
-    while (this.#clusterQueue.length + this.#clientQueue.length > 0) {
+    while (this.#clusterQueue.length > 0 || (this.#clientQueue.length > 0 && !this.#isYielding)) {
       if (!this.#log.isActive) {
         for (const queue of [this.#clusterQueue, this.#clientQueue])
           for (const { reject } of queue.splice(0)) reject(notActiveError());
         break;
       }
       await this.#runBatch();
-      if (this.#isSliceExhausted) {
-        await yieldToEventLoop(this.#log.clock);
-        this.#clientWorkMs = 0;
-      }
     }
     this.#isRunning = false;
   }
 
-  get #isSliceExhausted(): boolean {
-    return this.#clientWorkMs >= limits.rpcTimeSliceMs;
+  /** Cluster decisions go first, and never wait for a turn. */
+  #takeNext(): QueuedDecision | undefined {
+    if (this.#clusterQueue.length > 0) return this.#clusterQueue.shift();
+    if (this.#clientQueue.length === 0 || this.#isYielding) return undefined;
+    if (!this.#lane.mustYield()) return this.#clientQueue.shift();
+    this.#isYielding = true;
+    this.#lane.soon(() => {
+      this.#isYielding = false;
+      if (!this.#isRunning) void this.#run();
+    });
+    return undefined;
   }
 
   async #runBatch(): Promise<void> {
-    const { clock, image } = this.#log;
     beginActivity('controller-decision');
-    const batch = new Batch(image);
-    while (batch.count < maxBatchDecisions && !batch.isSealed && !this.#isSliceExhausted) {
-      const queue = this.#clusterQueue.length > 0 ? this.#clusterQueue : this.#clientQueue;
-      const next = queue.shift();
+    const batch = new Batch(this.#log.image);
+    while (batch.count < maxBatchDecisions && !batch.isSealed) {
+      const next = this.#takeNext();
       if (next === undefined) break;
-      const startMs = clock.now();
       batch.add(next);
-      if (queue === this.#clientQueue) this.#clientWorkMs += clock.now() - startMs;
     }
     if (!batch.hasRecords) {
       const committedAt = this.#log.image.revision;

@@ -13,7 +13,8 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { RepairStatus } from '../../proto/model/repair.ts';
 import { beginActivity } from '../../proto/runtime/activity.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
-import { runSliced } from '../../proto/runtime/sliced-work.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../proto/runtime/sliced-work.ts';
 import type { EventJournal } from '../events/event-journal.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { AvoidedBrokers } from './core/elections/successor.ts';
@@ -131,8 +132,8 @@ export class RepairMonitor implements MetadataWatcher {
     let isBlocked = false;
     try {
       const disks = await this.#measureDisks(this.#image);
-      const survey = await runSliced(
-        clock,
+      const survey = await runSteps(
+        schedulerOf(clock).background,
         surveyRepairs(this.#tracker, this.#image, disks, avoided),
       );
       // Use the clients' queue, because repairs must not delay heartbeats.
@@ -175,7 +176,7 @@ export class RepairMonitor implements MetadataWatcher {
       });
     await Promise.allSettled(calls);
     beginActivity('automatic-repair');
-    return runSliced(this.#options.clock, DiskBudget.create(image, reports));
+    return runSteps(schedulerOf(this.#options.clock).background, DiskBudget.create(image, reports));
   }
 }
 

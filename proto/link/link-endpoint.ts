@@ -29,7 +29,7 @@ import type {
 import type { Logger } from '../runtime/logger.ts';
 import type { Random } from '../runtime/random.ts';
 import { RateLimitedLogger } from '../runtime/rate-limited-logger.ts';
-import { yieldToEventLoop } from '../runtime/time-slicing.ts';
+import { endOfTick } from '../runtime/tick.ts';
 import { DialScheduler, peerKey } from './dial-scheduler.ts';
 import { LinkSession } from './link-session.ts';
 import { createLoopbackNetwork } from './loopback-network.ts';
@@ -119,7 +119,7 @@ class Endpoint implements LinkEndpoint {
       session.fail('local', 'this node closed its peer endpoint');
     await Promise.all(this.#listeners.map((listener) => listener.close()));
     // Streams receive `onClose` on the next tick.
-    await yieldToEventLoop(this.#options.clock);
+    await endOfTick(this.#options.clock);
   }
 
   #failedStream(handlers: LinkStreamHandlers, reason: LinkCloseReason): LinkStream {

@@ -9,7 +9,7 @@
  */
 import { limits } from '../model/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
-import { oncePerTick, outputStages } from '../runtime/time-slicing.ts';
+import { oncePerTick, outputStages } from '../runtime/tick.ts';
 import { type CreditGrant, encodeCredit } from './frame.ts';
 import type { LinkStreamEnd, OutgoingFrame } from './link-stream.ts';
 import type { Wire } from './wire.ts';

@@ -31,12 +31,10 @@ export const limits = {
   rpcWindowBytes: 1 * MiB,
   /** Concurrent streams per gRPC connection. HTTP/2 itself rejects more. */
   maxRpcStreamsPerConnection: 256,
-  /**
-   * Time spent on client messages per event-loop tick. Remaining messages wait for the next tick.
-   */
-  rpcTimeSliceMs: 25,
+  /** Time spent on clients and background work per event-loop tick. The rest waits for the next tick. */
+  tickBudgetMs: 25,
   /** One principal's part of that time while other principals are active. */
-  rpcContendedSliceMs: 5,
+  contendedShareMs: 5,
   /**
    * Memory of the in-flight unary requests of one connection. Above this, all but small requests
    * fail with OVERLOADED.

@@ -1,6 +1,6 @@
 /**
  * Synchronous work that may be suspended at each `yield`, which gives a rough cost of the last step
- * in microseconds. `proto/runtime/sliced-work.ts` spreads the steps over ticks.
+ * in microseconds. `proto/runtime/sliced-work.ts` runs the steps through the scheduler.
  */
 export type Steps<Result = void> = Generator<number, Result, undefined>;
 

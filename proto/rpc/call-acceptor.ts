@@ -125,8 +125,6 @@ export class CallAcceptor {
     timeoutMs: number,
   ): RpcCallContext {
     const { headers, remote, listener, connectionClosed, certificateSubject } = call;
-    const soon = (callback: () => void): void =>
-      this.#options.clock.soon(() => transport.schedule(callback));
     return {
       headers,
       remote,
@@ -135,7 +133,7 @@ export class CallAcceptor {
       certificateSubject,
       signal,
       timeoutMs,
-      soon,
+      lane: transport.lane,
     };
   }
 

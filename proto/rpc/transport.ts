@@ -9,6 +9,7 @@
  * - No event follows `onStatus` or `onClose`.
  */
 import type { RpcBytes, RpcHeaders } from '../runtime/rpc.ts';
+import type { Lane } from '../runtime/scheduler.ts';
 import type { RpcStatus } from './status.ts';
 
 /** Operations common to the client and server sides. */
@@ -49,8 +50,8 @@ export interface ServerTransport extends CallTransport {
   open(): void;
   /** Sends the final status after any written messages. The listener's `onClose` follows. */
   close(status: RpcStatus): void;
-  /** Runs work for this call now, or in a later tick if the time budget for clients is used up. */
-  schedule(work: () => void): void;
+  /** The caller's share of the event loop. */
+  readonly lane: Lane;
 }
 
 export interface ServerTransportListener {

@@ -16,6 +16,11 @@ export interface Clock {
    * schedules runs in the same tick, where `soon` would poll for I/O in between. Use `outputStages`.
    */
   readonly stage?: (callback: () => void) => void;
+  /**
+   * For the simulator, where work takes no time. The scheduler calls this wherever work may yield. A
+   * result ends the slice there, and is the number of milliseconds until the work continues.
+   */
+  readonly preempt?: (() => number | undefined) | undefined;
 }
 
 export interface Timer {

@@ -1,7 +1,7 @@
 /** Limits on how many asynchronous tasks run at the same time. */
 
 import type { Clock } from './clock.ts';
-import { yieldToEventLoop } from './time-slicing.ts';
+import { type Contender, FairQueue } from './fair-queue.ts';
 
 /** Runs at most `permits` tasks at a time, in arrival order. The wait queue is unbounded. */
 export class Semaphore {
@@ -28,83 +28,39 @@ export class Semaphore {
   }
 }
 
-/**
- * Limits concurrency per key, such as a topic, so that a large or stalled key delays no other.
- *
- * Use it for expensive responses, which hold memory while they wait for a disk or another node. CPU
- * scheduling does not see that cost: a thousand at once would take gigabytes and keep running long
- * after their callers had given up.
- */
-export class FairQueue<Key> {
-  readonly #concurrencyPerKey: number;
-  readonly #queues = new Map<Key, { readonly semaphore: Semaphore; callers: number }>();
-
-  constructor(concurrencyPerKey = 2) {
-    this.#concurrencyPerKey = concurrencyPerKey;
-  }
-
-  /**
-   * Runs `task` when `key` has a free slot. A cancelled caller leaves the queue immediately: it no
-   * longer counts against any limit, yet would retain its stream and connection during a stall.
-   */
-  async run<Result>(
-    key: Key,
-    caller: Pick<Clock, 'soon'> & { readonly signal: AbortSignal },
-    task: () => Promise<Result>,
-  ): Promise<Result> {
-    const queue = this.#queues.get(key) ?? {
-      semaphore: new Semaphore(this.#concurrencyPerKey),
-      callers: 0,
-    };
-    this.#queues.set(key, queue);
-    const isQueued = ++queue.callers > this.#concurrencyPerKey;
-    try {
-      return await queue.semaphore.run(async () => {
-        // Tasks that never wait for I/O would otherwise drain the whole queue in one tick.
-        if (isQueued) await yieldToEventLoop(caller);
-        caller.signal.throwIfAborted();
-        return task();
-      }, caller.signal);
-    } finally {
-      if (--queue.callers === 0) this.#queues.delete(key);
-    }
-  }
-}
-
-interface Share {
-  usedMs: number;
+interface Share extends Contender {
   running: number;
   readonly waiters: (() => void)[];
 }
 
 /**
- * A semaphore that principals share by time. A free permit goes to the one whose tasks have run for
- * the shortest time, however many it has queued. A task cannot be interrupted, so one principal gets
- * at most half of the permits.
+ * A semaphore that keys, such as principals or topics, share by time. A free permit goes to the key
+ * whose tasks have run for the shortest time, however many it has queued. A task cannot be
+ * interrupted, so each key's permits are limited too, and a stalled key delays no other.
+ *
+ * Use it for work that holds a thread or memory while it waits, which the scheduler does not see.
  */
-export class FairSemaphore {
+export class FairSemaphore<Key = string> {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #permitsEach: number;
-  readonly #shares = new Map<string, Share>();
+  readonly #permits: number;
+  readonly #shares = new Map<Key, Share>();
+  readonly #queue = new FairQueue<Share>();
   #running = 0;
-  /** The usage at which a newcomer starts, so that idle time earns no credit. */
-  #baselineMs = 0;
 
-  constructor(clock: Pick<Clock, 'now'>, permitsEach: number) {
+  /** Without `total`, only the permits of each key are limited. */
+  constructor(clock: Pick<Clock, 'now'>, permits: { each: number; total?: number }) {
     this.#clock = clock;
-    this.#permitsEach = permitsEach;
+    this.#permitsEach = permits.each;
+    this.#permits = permits.total ?? Number.POSITIVE_INFINITY;
   }
 
-  /** If `signal` aborts before the task starts, rejects with its reason and skips the task. */
-  async run<Result>(
-    principal: string,
-    task: () => Promise<Result>,
-    signal?: AbortSignal,
-  ): Promise<Result> {
+  /** If `signal` aborts before the task starts, rejects with its reason and leaves the queue at once. */
+  async run<Result>(key: Key, task: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     signal?.throwIfAborted();
-    const share = this.#shares.get(principal) ?? { usedMs: 0, running: 0, waiters: [] };
-    share.usedMs = Math.max(share.usedMs, this.#baselineMs);
-    this.#shares.set(principal, share);
+    const share = this.#shares.get(key) ?? { used: 0, running: 0, waiters: [] };
+    this.#shares.set(key, share);
+    this.#queue.add(share);
     const granted = waitForPermit(share.waiters, signal);
     this.#grant();
     await granted;
@@ -112,30 +68,35 @@ export class FairSemaphore {
     try {
       return await task();
     } finally {
-      // The minimum makes principals alternate even if the clock stands still.
-      share.usedMs += Math.max(1, this.#clock.now() - startMs);
+      // The minimum makes keys alternate even if the clock stands still.
+      share.used += Math.max(1, this.#clock.now() - startMs);
       share.running--;
       this.#running--;
       this.#grant();
-      if (this.#running === 0) this.#shares.clear();
+      this.#forgetIdle();
     }
   }
 
   #grant(): void {
-    if (this.#running === 2 * this.#permitsEach) return;
-    let next: Share | undefined;
-    for (const [principal, share] of this.#shares) {
-      const { usedMs, running, waiters } = share;
-      if (running + waiters.length === 0 && usedMs <= this.#baselineMs)
-        this.#shares.delete(principal);
-      const mayRun = waiters.length > 0 && running < this.#permitsEach;
-      if (mayRun && (next === undefined || usedMs < next.usedMs)) next = share;
-    }
+    if (this.#running === this.#permits) return;
+    const next = this.#queue.peek(
+      ({ waiters, running }) => waiters.length > 0 && running < this.#permitsEach,
+    );
     if (next === undefined) return;
-    this.#baselineMs = Math.max(this.#baselineMs, next.usedMs);
+    this.#queue.serve(next);
     this.#running++;
     next.running++;
     next.waiters.shift()?.();
+  }
+
+  /** An idle key is remembered only while it has used more than those that still compete. */
+  #forgetIdle(): void {
+    const isContested = this.#running > 0 && Number.isFinite(this.#permits);
+    for (const [key, share] of this.#shares) {
+      if (share.running + share.waiters.length > 0) continue;
+      this.#queue.delete(share);
+      if (!isContested || share.used <= this.#queue.baseline) this.#shares.delete(key);
+    }
   }
 }
 

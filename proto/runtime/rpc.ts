@@ -1,4 +1,5 @@
 import type { HighwaterError } from '../model/errors.ts';
+import type { Lane } from './scheduler.ts';
 import type { SocketProtocol } from './socket.ts';
 
 /**
@@ -112,11 +113,8 @@ export interface RpcCallContext {
   readonly signal: AbortSignal;
   /** Milliseconds from the start of the call until the client's or the server's deadline. */
   readonly timeoutMs: number;
-  /**
-   * Like `Clock.soon`, but runs the callback within the server's per-tick time budget for clients.
-   * Use it for expensive work after a wait that can end for hundreds of calls at once (rule F29).
-   */
-  readonly soon: (callback: () => void) => void;
+  /** The caller's share of the event loop (rule F29). */
+  readonly lane: Lane;
 }
 
 export type UnaryHandler<Request, Response> = (

@@ -2,6 +2,7 @@
 
 import { HighwaterError } from '../model/errors.ts';
 import type { MemoryBudget } from './memory-budget.ts';
+import type { OpenLane } from './scheduler.ts';
 
 export interface ByteSocket {
   /** The peer's address and port. Identifies the connection. */
@@ -43,34 +44,13 @@ export function claimSlot(slot: ConnectionSlot, principal: string): void {
   );
 }
 
-/** The principal that is charged for the event-loop time of a request. */
-export interface Payer {
-  readonly name: string;
-  /** Whether it may do everything anyway, so that flood protection would not protect the node. */
-  readonly isTrusted: boolean;
-  /** The time until it is within its quota again. Undefined if it has none. */
-  delayMs(): number | undefined;
-  charge(usedMs: number, nowMs: number): void;
-  onDelayed(waitedMs: number): void;
-}
-
-/** Runs one connection's work now, or when it is its turn. `payer` is undefined before sign-in. */
-export interface ConnectionScheduler {
-  /** Starts a request that holds `bytes` of memory. If it must wait, returns a function that drops it. */
-  start(payer: Payer | undefined, bytes: number, work: () => void): (() => void) | undefined;
-  /** Continues a request. It may hold something that others wait for, so no quota delays it. */
-  resume(payer: Payer | undefined, work: () => void): void;
-  /** Charges the rest of the current callback, for work that cannot be deferred. */
-  charge(payer: Payer | undefined): void;
-}
-
 /** What a connection shares with all others on its port, whatever their protocol. */
 export interface PortResources {
   /** Memory of requests that are being received or served. Evicts its largest user when full. */
   readonly requestBudget: MemoryBudget;
   /** Memory of responses that clients have not read. Evicts its largest user when full. */
   readonly responseBudget: MemoryBudget;
-  readonly scheduler: ConnectionScheduler;
+  readonly openLane: OpenLane;
   readonly slot: ConnectionSlot;
 }
 

@@ -5,11 +5,10 @@ import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/ac
 import type { StateUsage } from '../../../proto/model/client-state.ts';
 import type { Quota, RequestUsage } from '../../../proto/model/quotas.ts';
 import type { UserInfo } from '../../../proto/model/users.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { AccessControl } from '../../security/access-control.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';
-import type { RequestContext } from '../request.ts';
+import { nextTurn, type RequestContext } from '../request.ts';
 import type { AdminApi } from './admin-api.ts';
 
 interface AccessApiOptions {
@@ -63,8 +62,7 @@ export class AccessApi {
       const matched = [...remaining].filter(filter);
       for (const acl of matched) remaining.delete(acl);
       matches.push(matched);
-      await yieldToEventLoop(context);
-      context.signal.throwIfAborted();
+      if (context.lane.mustYield(remaining.size)) await nextTurn(context);
     }
     await this.#options.admin.change(context, 'alterAcls', {
       requestId: '',
@@ -99,7 +97,7 @@ export class AccessApi {
   async #latestImage(context: RequestContext, operation: Operation): Promise<MetadataImage> {
     const image = await this.#options.admin.latestImage(context, operation);
     // One confirmation by the controllers wakes many requests.
-    await yieldToEventLoop(context);
+    await context.lane.yield();
     return image;
   }
 }

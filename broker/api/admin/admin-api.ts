@@ -14,7 +14,7 @@ import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts'
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { topicState } from '../../../proto/model/topic-state.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
-import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type {
   AdminChange,
@@ -35,7 +35,12 @@ import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { type ApiDependencies, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
-import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
+import {
+  type ClientStream,
+  nextTurn,
+  type RequestContext,
+  type StreamSession,
+} from '../request.ts';
 import { type BackupService, visibleBlocker } from './backup-api.ts';
 import { type DeleteRecordsRequest, deleteRecords } from './delete-records.ts';
 import {
@@ -140,10 +145,12 @@ export class AdminApi {
   /**
    * A description holds a row per partition while it waits for the disk, so few may run at once.
    */
-  readonly #descriptions = new FairQueue<string>();
+  /** By topic. Each description holds memory while it waits for other nodes. */
+  readonly #descriptions: FairSemaphore;
 
   constructor(options: AdminApiOptions) {
     this.#options = options;
+    this.#descriptions = new FairSemaphore(options.clock, { each: 2 });
   }
 
   async change<Kind extends ClusterChangeKind>(
@@ -338,9 +345,11 @@ export class AdminApi {
     const { admission, metadata, partitions, clock } = this.#options;
     admission.authorize(context, 'describe', { kind: 'topic', name });
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
-    return this.#descriptions.run(name, context, () =>
-      describeTopic(metadata.image, partitions, name, deadline),
-    );
+    const describe = async (): Promise<TopicDescription> => {
+      await nextTurn(context);
+      return describeTopic(metadata.image, partitions, name, deadline);
+    };
+    return this.#descriptions.run(name, describe, context.signal);
   }
 
   describeCluster(context: RequestContext): ClusterDescription {

@@ -11,9 +11,8 @@ import type { Offset } from '../../../proto/model/offset.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
-import { itemsPerTurn, nextTurn, type RequestContext } from '../request.ts';
+import { itemMicros, nextTurn, type RequestContext } from '../request.ts';
 import { type PartitionData, PartitionReader, partitionOverheadBytes } from './partition-reader.ts';
 import { maxDiskReads, ReadScheduler } from './read-scheduler.ts';
 import { mergeAborts } from './transaction-filter.ts';
@@ -99,7 +98,7 @@ export class DelayedFetch {
       while (!this.#canComplete && clock.now() < startMs + this.#maxWaitMs) {
         await this.#waitForChange(clock, startMs + this.#maxWaitMs);
         // One write wakes every fetch on its partition, so they resume in time slices.
-        await yieldToEventLoop(this.#context);
+        await this.#context.lane.yield();
         await this.#readAvailable();
       }
       return this.#entries.map((entry) =>
@@ -160,9 +159,9 @@ export class DelayedFetch {
   }
 
   async #pass(readers: readonly PartitionReader[]): Promise<void> {
-    let count = 0;
     for (const reader of readers) {
-      if (++count % itemsPerTurn === 0) await nextTurn(this.#context);
+      if (reader !== readers[0] && this.#context.lane.mustYield(itemMicros))
+        await nextTurn(this.#context);
       if (this.#mustReadAlone(reader)) await this.#finishDiskReads();
       this.#context.signal.throwIfAborted();
       for (let hasMore = true; hasMore && this.#scheduler.hasMemory; ) hasMore = this.#step(reader);

@@ -7,10 +7,9 @@ import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
   bareResultBytes,
   type ClientStream,
-  itemsPerTurn,
-  mapInTurns,
   type RequestContext,
   type StreamSession,
+  serveItems,
 } from '../request.ts';
 import { DelayedFetch, type FetchLimits } from './delayed-fetch.ts';
 import { FetchSession, type FetchSessionRequest } from './fetch-session.ts';
@@ -75,8 +74,7 @@ export class FetchApi {
     const open = (read: PartitionRead): PartitionReader | PartitionData =>
       this.#openReader(context, read, request.level, request.onDenied);
     const results = await admission.statePools.whileWaiting(principal, reads.length, async () => {
-      const entries =
-        reads.length <= itemsPerTurn ? reads.map(open) : await mapInTurns(context, reads, open);
+      const entries = await serveItems(context, reads, open);
       if (isWithinQuota)
         return new DelayedFetch(entries, fetchLimits, context, admission.unsentReads).run(clock);
       return entries.map((entry) =>

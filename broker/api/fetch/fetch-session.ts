@@ -9,7 +9,8 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionRef } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
-import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import type { Lane } from '../../../proto/runtime/scheduler.ts';
+import { oncePerTick } from '../../../proto/runtime/tick.ts';
 import { sessionBytes } from '../../cluster/state-pools.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
@@ -19,7 +20,7 @@ import {
   bareResultBytes,
   type ClientStream,
   failureDetailBytes,
-  itemsPerTurn,
+  itemMicros,
   type RequestContext,
   type StreamSession,
 } from '../request.ts';
@@ -66,6 +67,7 @@ interface Message {
 export class FetchSession implements StreamSession<FetchSessionRequest> {
   readonly #stream: ClientStream<readonly PartitionData[]>;
   readonly #options: FetchSessionOptions;
+  readonly #lane: Lane;
   readonly #scheduler: ReadScheduler;
   readonly #scheduleSend: () => void;
   readonly #principal: Principal;
@@ -100,10 +102,11 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   ) {
     const { unsentReads, statePools } = options.admission;
     this.#stream = stream;
+    this.#lane = context.lane;
     this.#options = options;
     this.#state = statePools.openSession(context.principal);
     this.#unsent = unsentReads.open(context.connection);
-    this.#scheduleSend = oncePerTick(context, () => this.#takeTurn());
+    this.#scheduleSend = oncePerTick(context.lane, () => this.#takeTurn());
     this.#principal = context.principal;
     this.#throttle = options.admission.quotas.fetch.createThrottle(this.#scheduleSend);
     this.#scheduler = new ReadScheduler(
@@ -163,9 +166,14 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
 
   /** Applies one turn's worth of changes. Throws if the session exceeds a limit. */
   #applyChanges(): void {
-    for (const change of this.#changes.splice(0, itemsPerTurn))
+    let applied = 0;
+    for (const change of this.#changes) {
+      if (applied > 0 && this.#lane.mustYield(itemMicros)) break;
       if (change.kind === 'start') this.#start(change.read, change.level);
       else this.#stop(change.partition);
+      applied++;
+    }
+    this.#changes.splice(0, applied);
     checkPartitionLimit(this.#partitionCount);
     this.#state.reserve((this.#partitionCount + this.#changes.length) * sessionBytes.partition);
     const hasChanges = this.#changes.length > 0;
@@ -210,7 +218,8 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
   #sendAvailable(): void {
     let sentResults = 0;
     while (!this.#isClosed && this.#canSend) {
-      if (sentResults >= itemsPerTurn) return this.#scheduleSend();
+      if (sentResults > 0 && this.#lane.mustYield(sentResults * itemMicros))
+        return this.#scheduleSend();
       this.#isOutOfMemory =
         !mayRead(this.#options.admission.unsentReads, this.#unsent) ||
         this.#overheadBytes > limits.maxRpcStreamBufferBytes;
@@ -224,7 +233,7 @@ export class FetchSession implements StreamSession<FetchSessionRequest> {
       const message =
         this.#notices.length > 0 ? this.#takeNotices(targetBytes) : this.#readMessage(targetBytes);
       this.#state.set(this.#partitionCount * sessionBytes.partition);
-      sentResults += message.partitions.length;
+      sentResults = message.partitions.length;
       if (message.partitions.length > 0) this.#send(message);
       else if (this.#notices.length === 0) {
         if (this.#isEnding && (this.#creditBytes <= 0 || this.#readers.size === 0))

@@ -9,7 +9,7 @@ import { FairSemaphore, Semaphore } from '../../../proto/runtime/concurrency.ts'
 import type { Partition } from '../../replication/partition.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { checkLeaderEpoch, highWatermarkUnknown, withLeaderHint } from '../hosted-partitions.ts';
-import { mapInTurns, type RequestContext } from '../request.ts';
+import { type RequestContext, serveItems } from '../request.ts';
 import type { FetchApiOptions } from './fetch-api.ts';
 import type { PendingProof } from './leadership-prover.ts';
 import { type OffsetAndEpoch, type ReadLevel, requiresLeader } from './partition-reader.ts';
@@ -71,8 +71,9 @@ export class OffsetsApi {
 
   constructor(options: OffsetsApiOptions) {
     this.#options = options;
-    this.#searches = new FairSemaphore(options.clock, maxConcurrentSearches);
-    this.#remoteSearches = new FairSemaphore(options.clock, maxConcurrentSearches);
+    const permits = { each: maxConcurrentSearches, total: 2 * maxConcurrentSearches };
+    this.#searches = new FairSemaphore(options.clock, permits);
+    this.#remoteSearches = new FairSemaphore(options.clock, permits);
   }
 
   /**
@@ -111,7 +112,7 @@ export class OffsetsApi {
       : undefined;
     listenForAbort(context.signal, cancel);
     try {
-      return await mapInTurns(context, queries, (query) => this.#resolve(query, lookup));
+      return await serveItems(context, queries, (query) => this.#resolve(query, lookup));
     } finally {
       timer?.cancel();
       context.signal.removeEventListener('abort', cancel);

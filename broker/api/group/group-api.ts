@@ -17,8 +17,7 @@ import {
 } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
-import { FairQueue } from '../../../proto/runtime/concurrency.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import { emptyGroup, type GroupState } from '../../coordinator/group/core/group-state.ts';
@@ -37,11 +36,12 @@ import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import { refuseOtherGuard } from '../produce/closed-topics.ts';
 import {
   type ClientStream,
-  itemsPerTurn,
-  mapInTurns,
+  itemMicros,
+  nextTurn,
   type RequestContext,
   remoteHostOf,
   type StreamSession,
+  serveItems,
 } from '../request.ts';
 import { authorizeTransaction } from '../transaction/transaction-api.ts';
 import {
@@ -144,10 +144,12 @@ export class GroupApi {
   /**
    * A description holds a row per partition while it waits for the disk, so few may run at once.
    */
-  readonly #descriptions = new FairQueue<GroupCoordinator>();
+  /** Each description holds memory while it waits for other nodes. */
+  readonly #descriptions: FairSemaphore<GroupCoordinator>;
 
   constructor(options: GroupApiOptions) {
     this.#options = options;
+    this.#descriptions = new FairSemaphore(options.clock, { each: 2 });
   }
 
   async findCoordinator(context: RequestContext, group: string): Promise<CoordinatorAddress> {
@@ -194,11 +196,9 @@ export class GroupApi {
     const { transaction } = request;
     if (transaction !== undefined)
       authorizeTransaction(this.#options, context, 'write', transaction.transactionalId);
-    const check = (entry: GroupOffset) => this.#checkOffset(context, request, entry);
-    const checked =
-      request.offsets.length <= itemsPerTurn
-        ? request.offsets.map(check)
-        : await mapInTurns(context, request.offsets, check);
+    const checked = await serveItems(context, request.offsets, (entry) =>
+      this.#checkOffset(context, request, entry),
+    );
     if (transaction !== undefined) {
       const { guard } = this.#options.transactions;
       const participant = { kind: 'group', key: request.group } as const;
@@ -295,7 +295,8 @@ export class GroupApi {
     const { groupCoordinators, metadata, partitions, clock } = this.#options;
     this.#authorize(context, 'describe', group);
     const deadline = measurementDeadline(clock, context.deadlineMs - clock.now());
-    return this.#descriptions.run(groupCoordinators.of(group), context, async () => {
+    const describe = async (): Promise<GroupDescription> => {
+      await nextTurn(context);
       // The coordinator may have been reloaded while this request was queued.
       const coordinator = groupCoordinators.of(group);
       const snapshot = await coordinator.read(
@@ -315,7 +316,8 @@ export class GroupApi {
         ...restrictRoster(description, isVisible),
         lags: lags.filter(({ topic }) => isVisible(topic)),
       };
-    });
+    };
+    return this.#descriptions.run(groupCoordinators.of(group), describe, context.signal);
   }
 
   async delete(context: RequestContext, request: GroupChange): Promise<void> {
@@ -431,7 +433,7 @@ export class GroupApi {
         { ...request, offsets, isRestore: request.owner !== undefined },
         admission.ownerOf(context, request),
       );
-    if (checked.length > itemsPerTurn) await yieldToEventLoop(context);
+    if (context.lane.mustYield(checked.length * itemMicros)) await context.lane.yield();
     let next = 0;
     return checked.map(({ result, entry }) => {
       const code = entry && errors[next++];

@@ -9,7 +9,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
-import { oncePerTick, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../../proto/runtime/tick.ts';
 import {
   brokerShuttingDown,
   type MetadataSource,
@@ -17,7 +17,12 @@ import {
   waitForRevision,
 } from '../../cluster/metadata-source.ts';
 import type { Admission, ApiDependencies } from '../admission.ts';
-import { type ClientStream, type RequestContext, type StreamSession } from '../request.ts';
+import {
+  type ClientStream,
+  nextTurn,
+  type RequestContext,
+  type StreamSession,
+} from '../request.ts';
 import {
   type BrokerStatus,
   deltaUpdate,
@@ -71,9 +76,8 @@ export class MetadataApi {
       if (query.linearizable) await waitForLatestMetadata(this.#options, context);
       await waitForRevision(this.#options, query.minRevision, deadlineMs, context.signal);
       // One revision wakes many requests, and each response visits every partition.
-      await yieldToEventLoop(context);
-      // A client that timed out has retried. Serving the old attempt would delay the new one.
-      context.signal.throwIfAborted();
+      // A client that timed out has retried, and serving the old attempt would delay the new one.
+      await nextTurn(context);
     }
     if (query.failIfDenied === true)
       for (const name of query.topics ?? [])
@@ -127,7 +131,7 @@ class MetadataSession implements StreamSession<MetadataSubscription> {
     this.#metadata = metadata;
     this.#filterBytes = admission.statePools.openSession(context.principal);
     this.#unsent = admission.unsentMetadata.open(context.connection);
-    this.#sendSoon = oncePerTick(context, () => this.#sendUpdate());
+    this.#sendSoon = oncePerTick(context.lane, () => this.#sendUpdate());
     this.#unwatch = metadata.watch(() => this.#schedule());
     this.#admission = admission;
     this.#context = context;

@@ -16,12 +16,11 @@ import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
 import { reserveShare } from '../admission.ts';
 import { totalBatchBytes } from '../fetch/fetch-api.ts';
 import type { PartitionData, PartitionRead } from '../fetch/partition-reader.ts';
-import type { RequestContext } from '../request.ts';
+import { nextTurn, type RequestContext } from '../request.ts';
 
 export interface FetchedRecord extends PlainRecord {
   readonly offset: Offset;
@@ -41,17 +40,15 @@ export interface FetchedPartition {
 const recordOverheadBytes = 48;
 const headerOverheadBytes = 32;
 /** A batch can hold millions of records before the requested offset. */
-const skippedRecordsPerSlice = 100_000;
+const recordsPerStep = 1_000;
 
 export class RecordDecoder {
-  readonly #clock: Clock;
   readonly #inspector: BatchInspector;
   readonly #semaphore: FairSemaphore;
   readonly #queued = new MemoryBudget(limits.maxUndecodedBytes);
 
   constructor(clock: Clock, inspector: BatchInspector) {
-    this.#clock = clock;
-    this.#semaphore = new FairSemaphore(clock, 1);
+    this.#semaphore = new FairSemaphore(clock, { each: 1, total: 2 });
     this.#inspector = inspector;
   }
 
@@ -68,8 +65,8 @@ export class RecordDecoder {
       return await this.#semaphore.run(
         context.principal.name,
         async () => {
-          await yieldToEventLoop(this.#clock);
-          const builder = new ResponseBuilder(this.#clock, this.#inspector, context, maxBytes);
+          await nextTurn(context);
+          const builder = new ResponseBuilder(this.#inspector, context, maxBytes);
           const results: PartitionRecords[] = [];
           for (const partition of fetched) results.push(await builder.add(partition));
           return results;
@@ -84,15 +81,13 @@ export class RecordDecoder {
 
 /** Fills one response in request order. */
 class ResponseBuilder {
-  readonly #slice: TimeSlice;
   readonly #inspector: BatchInspector;
   readonly #context: RequestContext;
   #freeBytes: number;
   #recordCount = 0;
   #decompressedBytes = 0;
 
-  constructor(clock: Clock, inspector: BatchInspector, context: RequestContext, maxBytes: number) {
-    this.#slice = new TimeSlice(clock, { maxMs: 5 });
+  constructor(inspector: BatchInspector, context: RequestContext, maxBytes: number) {
     this.#inspector = inspector;
     this.#context = context;
     this.#freeBytes = maxBytes;
@@ -112,8 +107,7 @@ class ResponseBuilder {
     for (let at = 0; at < bytes.length; ) {
       if (this.#freeBytes <= 0 || this.#decompressedBytes >= limits.maxDecompressedBytes)
         return partial;
-      if (this.#slice.isExhausted) await this.#slice.yield();
-      this.#context.signal.throwIfAborted();
+      if (this.#context.lane.mustYield()) await nextTurn(this.#context);
       const header = nextBatch(bytes, at);
       if (header.kind !== 'batch') return { ...partial, failure: createFailure('CORRUPT_LOG') };
       const { next, failure } = await this.#addBatch(bytes, header, read, records);
@@ -141,7 +135,8 @@ class ResponseBuilder {
     const cursor = await this.#open(bytes, header);
     if (!(cursor instanceof RecordCursor)) return undecodable(cursor, header.baseOffset, batchEnd);
     for (let count = 1; cursor.next() && cursor.offset < end; count++) {
-      if (count % skippedRecordsPerSlice === 0) await this.#slice.yield();
+      if (count % recordsPerStep === 0 && this.#context.lane.mustYield(recordsPerStep / 4))
+        await nextTurn(this.#context);
       if (cursor.offset < read.offset) continue;
       const size = recordBytes(cursor);
       if (size > limits.maxBatchBytes) {

@@ -14,6 +14,7 @@ import { errorToFailure, type Failure, failureToError } from '../../../proto/mod
 import { limits } from '../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
+import { type Lane } from '../../../proto/runtime/scheduler.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { ControllerGateway } from '../../cluster/controller-gateway.ts';
 import { ProducerIdAllocator } from '../../cluster/producer-id-allocator.ts';
@@ -54,9 +55,11 @@ interface Writer {
 }
 
 const maxTimeoutMs = 120_000;
-/** A write takes up to 30 µs, so a request with more continues in a later tick. */
+/**
+ * A request with more writes, at up to 30 µs each, or more bytes continues in a later turn. A smaller
+ * one never yields, because all later requests of its connection would have to queue behind it.
+ */
 const writesPerTurn = 1024;
-/** So does a request with more bytes, which all have to be checksummed and parsed. */
 const bytesPerTurn = 4 * 1024 * 1024;
 const noPayload = Buffer.alloc(0);
 
@@ -206,10 +209,11 @@ export class ProduceApi {
   #defer(plan: AppendPlan, firstObstacle?: Obstacle): void {
     const { clock } = this.#options;
     const giveUpMs = clock.now() + limits.maxValidationWaitMs;
-    const finish = async (): Promise<void> => {
+    const finish = async (lane: Lane): Promise<void> => {
       let obstacle = firstObstacle;
       do {
         if (clock.now() >= giveUpMs) plan.isOverloaded = true;
+        else if (obstacle?.kind === 'turn') await lane.yield();
         else if (obstacle !== undefined) await this.#waitFor(obstacle, plan, giveUpMs);
         obstacle = this.#appendRemaining(plan);
       } while (obstacle !== undefined);
@@ -228,10 +232,13 @@ export class ProduceApi {
     this.#appendRemaining(plan);
   }
 
-  async #waitFor(obstacle: Obstacle, plan: AppendPlan, giveUpMs: number): Promise<void> {
+  async #waitFor(
+    obstacle: Exclude<Obstacle, { kind: 'turn' }>,
+    plan: AppendPlan,
+    giveUpMs: number,
+  ): Promise<void> {
     const { inspector, clock } = this.#options;
-    if (obstacle.kind === 'turn') await this.#validationQueue.nextTurn();
-    else if (obstacle.kind === 'busy-log') {
+    if (obstacle.kind === 'busy-log') {
       const isFree = await waitUntil(() => !isBusy(obstacle.replica, obstacle.header), {
         clock,
         deadlineMs: Math.min(plan.deadlineMs, giveUpMs),
@@ -245,7 +252,9 @@ export class ProduceApi {
   /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
   #appendRemaining(plan: AppendPlan): Obstacle | undefined {
     const { partitions } = plan.request;
-    const turnEnd = plan.nextIndex + writesPerTurn;
+    // The simulator has no large requests, so it ends the turns of small ones.
+    const isPreempted = partitions.length > 1 && this.#options.clock.preempt?.() !== undefined;
+    const turnEnd = plan.nextIndex + (isPreempted ? 1 : writesPerTurn);
     let turnBytes = 0;
     for (
       let write = partitions[plan.nextIndex];

@@ -1,7 +1,11 @@
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
-import { TimeSlice, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { type Lane, type Scheduler, schedulerOf } from '../../../proto/runtime/scheduler.ts';
+
+/** The rough cost of appending a request, which keeps a long backlog out of a single tick. */
+const requestMicros = 100;
+const bytesPerMicro = 500;
 
 /**
  * Keeps each connection's produce requests in order while one of them waits for a batch to be
@@ -11,14 +15,10 @@ export class ValidationQueue {
   readonly #budget = new MemoryBudget(limits.maxUnvalidatedBytes);
   /** The completion of each waiting connection's last request. */
   readonly #tails = new Map<string, Promise<void>>();
-  /** Keeps a long backlog from being appended in a single tick. */
-  readonly #slice: TimeSlice;
-  readonly #clock: Clock;
-  #lastTurn = Promise.resolve();
+  readonly #scheduler: Scheduler;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
-    this.#slice = new TimeSlice(clock, { maxItems: 256, maxBytes: limits.maxBatchBytes });
+    this.#scheduler = schedulerOf(clock);
   }
 
   isWaiting(connection: string): boolean {
@@ -30,26 +30,21 @@ export class ValidationQueue {
     return this.#budget.used >= this.#budget.limit / 4 && this.isWaiting(connection);
   }
 
-  /** Resolves in a later tick, for one caller per tick. */
-  nextTurn(): Promise<void> {
-    this.#lastTurn = this.#lastTurn.then(() => yieldToEventLoop(this.#clock));
-    return this.#lastTurn;
-  }
-
   /** Runs `task`, which must not reject, after the connection's earlier ones. Returns false if full. */
   tryAdd(
     connection: string,
     bytes: number,
-    task: () => Promise<void>,
+    task: (lane: Lane) => Promise<void>,
     principal?: { readonly name: string },
   ): boolean {
     const account = this.#budget.open(connection, principal);
     if (!account.hasRoom || account.connectionUsed >= this.#budget.limit / 2) return false;
     account.charge(bytes);
+    // The request's own lane would retain its connection.
+    const lane = this.#scheduler.current;
     const tail: Promise<void> = Promise.resolve(this.#tails.get(connection)).then(async () => {
-      if (this.#slice.isExhausted) await this.#slice.yield();
-      this.#slice.spend(1, bytes);
-      await task();
+      if (lane.mustYield(requestMicros + bytes / bytesPerMicro)) await lane.yield();
+      await task(lane);
       account.close();
       if (this.#tails.get(connection) === tail) this.#tails.delete(connection);
     });

@@ -24,7 +24,7 @@ import { ShareLeader } from '../../queue/share-leader.ts';
 import type { ShareLeaders } from '../../queue/share-leaders.ts';
 import { type ApiDependencies, checkClientName } from '../admission.ts';
 import { maxFetchWaitMs } from '../fetch/delayed-fetch.ts';
-import { bareResultBytes, mapInTurns, type RequestContext } from '../request.ts';
+import { bareResultBytes, type RequestContext, serveItems } from '../request.ts';
 import { authorizeTransaction } from '../transaction/transaction-api.ts';
 import {
   DelayedReceive,
@@ -138,7 +138,7 @@ export class DeliveryApi {
       authorizeTransaction(this.#options, context, 'write', transaction.transactionalId);
     checkOffsetTotal(request);
     const queue = known ?? (await findQueue(this.#options, context, request.queue));
-    const partitions = await mapInTurns(context, request.partitions, async (partition) => {
+    const partitions = await serveItems(context, request.partitions, async (partition) => {
       const leader = this.#open(queue, partition, context);
       if (!(leader instanceof ShareLeader)) return { failure: leader, refused: [] };
       return this.#acknowledge(leader, request, partition.acknowledgements).catch(

@@ -8,7 +8,6 @@ import { type PartitionRef, producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
-import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
 import { requireLoaded, waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import { compilePattern } from '../../coordinator/group/patterns.ts';
@@ -42,7 +41,7 @@ import { type ApiDependencies, checkClientName, checkGroupName } from '../admiss
 import { lookUpTopic } from '../hosted-partitions.ts';
 import type { AppendCandidate, AppendCheck } from '../produce/append-gate.ts';
 import { refuseIfClosed } from '../produce/closed-topics.ts';
-import type { RequestContext } from '../request.ts';
+import { nextTurn, type RequestContext } from '../request.ts';
 
 export interface TransactionApiOptions extends ApiDependencies {
   readonly transactions: TransactionCoordinators;
@@ -66,9 +65,6 @@ export interface TransactionFilter {
   /** Selects only transactions that have been unfinished for longer than this. */
   readonly minDurationMs?: number | undefined;
 }
-
-/** A costly pattern over many IDs must not block the event loop. */
-const listSliceMs = 5;
 
 export class TransactionApi {
   readonly #options: TransactionApiOptions;
@@ -215,14 +211,13 @@ export class TransactionApi {
     const isOldEnough = (state: TransactionState): boolean =>
       minDurationMs === undefined ||
       (isUnfinished(state) && clock.wall() - state.startedAtMs > minDurationMs);
-    const slice = new TimeSlice(clock, { maxMs: listSliceMs });
     const listed: TransactionListing[] = [];
     for (const coordinator of transactions.runtime.all())
       for (const [id, state] of await coordinator.read((states) => [...states])) {
         if (isOldEnough(state) && this.#maySee(context, id) && compiled?.matches(id) !== false)
           listed.push(toListing(id, state));
-        if (slice.isExhausted) await slice.yield();
-        context.signal.throwIfAborted();
+        // A costly pattern over many IDs must not block the event loop.
+        if (context.lane.mustYield()) await nextTurn(context);
       }
     return listed;
   }

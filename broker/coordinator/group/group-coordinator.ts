@@ -6,7 +6,8 @@ import { type GroupSettings, readGroupSettings } from '../../../proto/model/grou
 import type { PartitionKey, ProducerId } from '../../../proto/model/ids.ts';
 import type { Steps } from '../../../proto/model/steps.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { runSliced } from '../../../proto/runtime/sliced-work.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../../proto/runtime/sliced-work.ts';
 import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';
 import type { CommitCallback, EncodedDecision } from '../runtime/decision-writer.ts';
 import type { StateMachine } from '../runtime/state-machine.ts';
@@ -359,7 +360,8 @@ export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
   /** Like `read`, for every group. Different groups may be read in different ticks. */
   async readAll<Result>(select: (state: GroupState) => Result): Promise<Result[]> {
     this.checkReady();
-    const results = await runSliced(this.#options.clock, selectGroups(this.state, select));
+    const lane = schedulerOf(this.#options.clock).current;
+    const results = await runSteps(lane, selectGroups(this.state, select));
     return this.readCommitted(() => results);
   }
 

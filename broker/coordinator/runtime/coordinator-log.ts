@@ -7,8 +7,8 @@ import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { runSliced } from '../../../proto/runtime/sliced-work.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
+import { runSteps } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { endOffsetOf } from '../../replication/batch-offsets.ts';
 import type { Partition } from '../../replication/partition.ts';
@@ -78,15 +78,16 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
   async load(onRecord: (record: RecordCursor) => void): Promise<void> {
     const end = this.#replica.log.endOffset;
+    const lane = schedulerOf(this.#clock).background;
     await this.#waitUntilCommitted();
     for (let next = this.#replica.log.startOffset; this.isLeader && next < end; ) {
       const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, below: end });
       if (buffers.length === 0) break;
       beginActivity('coordinator-load');
-      for (const buffer of buffers) await runSliced(this.#clock, readRecords(buffer, onRecord));
+      for (const buffer of buffers) await runSteps(lane, readRecords(buffer, onRecord));
       next = endOffsetOf(buffers);
-      // Cached reads never yield, and replaying the whole cache could outlast the broker's lease.
-      if (next < end) await yieldToEventLoop(this.#clock);
+      // Cached reads never yield, and the estimates of the steps ignore the size of a record.
+      if (next < end) await lane.yield();
     }
     if (!this.isLeader)
       throw new HighwaterError(

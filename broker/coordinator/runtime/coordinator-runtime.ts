@@ -26,6 +26,7 @@ import { internalPartition } from '../../../proto/records/internal-partition.ts'
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { StatePools } from '../../cluster/state-pools.ts';
@@ -141,9 +142,8 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
       windowMs: Number.POSITIVE_INFINITY,
       overflow: 'count',
     });
-    this.#onTimer = slicedJob({ clock: options.clock, operation: 'coordinator-timers' }, () =>
-      this.#runTimers(),
-    );
+    const lane = schedulerOf(options.clock).background;
+    this.#onTimer = slicedJob({ lane, operation: 'coordinator-timers' }, () => this.#runTimers());
     this.#unwatchImage = options.watchImage(() => this.#onImage());
   }
 

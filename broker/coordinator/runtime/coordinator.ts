@@ -1,6 +1,7 @@
 import type { StatePool } from '../../../proto/metadata/state-pool.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import {
   type CommitCallback,
@@ -102,7 +103,8 @@ export abstract class Coordinator<State, Change> {
 
   /** Returns the trigger of a loop over the state, which runs in slices while `isReady`. */
   protected job(operation: string, pass: () => Steps): () => void {
-    return slicedJob({ clock: this.#options.clock, operation, isActive: () => this.isReady }, pass);
+    const lane = schedulerOf(this.#options.clock).background;
+    return slicedJob({ lane, operation, isActive: () => this.isReady }, pass);
   }
 
   /** Throws unless the coordinator can accept a request. */

@@ -4,7 +4,7 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { type Steps } from '../../../proto/model/steps.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../../proto/runtime/tick.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';
 import type { CommitCallback } from '../runtime/decision-writer.ts';
@@ -135,7 +135,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
     pending?.requests.push(request);
     if (pending !== undefined) return pending.result;
     const requests = [request];
-    const result = yieldToEventLoop(this.#options.clock).then(() => {
+    const result = endOfTick(this.#options.clock).then(() => {
       this.#additions.delete(key);
       const participants = requests.flatMap((each) => each.participants);
       const revision = Math.max(...requests.map((each) => each.revision));

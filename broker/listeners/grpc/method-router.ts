@@ -97,7 +97,7 @@ export class MethodRouter {
 
   /** Throws if the client meant to reach another cluster or node at this address. */
   #accept(call: RpcCallContext): IncomingRequest {
-    const { headers, remote, connectionClosed, timeoutMs, signal, soon } = call;
+    const { headers, remote, connectionClosed, timeoutMs, signal, lane } = call;
     checkCallTarget(headers, this.#identity.clusterId, this.#identity.nodeId);
     return {
       credentials: call,
@@ -106,7 +106,7 @@ export class MethodRouter {
       connectionClosed,
       timeoutMs,
       signal,
-      soon,
+      lane,
     };
   }
 }

@@ -2,9 +2,9 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { FairQueue } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { slotOf } from '../../../proto/runtime/node/connection-limits.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import type { NodeReadiness } from '../../cluster/readiness.ts';
 import type { MetricsRegistry } from '../../metrics/registry.ts';
 import { describeCaller, type HttpCaller, type MetricsView } from './access.ts';
@@ -87,16 +87,12 @@ export function coalesceScrapes(
   clock: Clock,
 ): (view: MetricsView) => Promise<string> {
   const pending = new Map<string, Promise<string>>();
-  const scrapes = new FairQueue<string>(1);
+  const scrapes = new FairSemaphore(clock, { each: 1 });
   return ({ key, isVisible }) => {
-    const caller = {
-      soon: (callback: () => void) => clock.soon(callback),
-      signal: new AbortController().signal,
-    };
     const next =
       pending.get(key) ??
-      scrapes.run(key, caller, async () => {
-        await yieldToEventLoop(clock);
+      scrapes.run(key, async () => {
+        await schedulerOf(clock).background.yield();
         pending.delete(key);
         beginActivity('metrics-scrape');
         return registry.render(isVisible, clock);

@@ -18,6 +18,7 @@ import { Queue } from '../../../proto/model/queue.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
+import type { ClientLane } from '../../../proto/runtime/scheduler.ts';
 import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
 import type { Throttle } from '../../api/quotas.ts';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
@@ -53,6 +54,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly serial: number;
   readonly openedAtMs: number;
   readonly sasl: SaslSession;
+  readonly #lane: ClientLane;
   readonly #socket: ByteSocket;
   readonly #options: ConnectionOptions;
   readonly #dispatcher: Dispatcher;
@@ -87,17 +89,18 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
 
   constructor(socket: ByteSocket, options: ConnectionOptions) {
     const { remote } = socket;
-    const { clock, requestBudget, responseBudget, scheduler, slot } = options;
+    const { clock, requestBudget, responseBudget, slot } = options;
     this.#socket = socket;
     this.#options = options;
     this.host = remote.slice(0, remote.lastIndexOf(':'));
     this.serial = options.serial;
     this.openedAtMs = clock.now();
     this.#progressAtMs = this.openedAtMs;
+    this.#lane = options.openLane(this, () => this.sasl.payer);
     this.#dispatcher = new Dispatcher(options, this, {
       connection: remote,
       listener: socket.listener,
-      soon: (callback) => clock.soon(() => scheduler.resume(this.sasl.payer, callback)),
+      lane: this.#lane,
     });
     const evict = (): void =>
       this.#close(
@@ -109,7 +112,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#receivedMemory = requestBudget.open(remote, slot, evict);
     this.#inFlightMemory = requestBudget.open(remote, slot, evict);
     this.#responseMemory = responseBudget.open(remote, slot, evict);
-    this.sasl = new SaslSession(options, socket, this.closed);
+    this.sasl = new SaslSession(options, socket, this.closed, this.#lane);
     this.#throttle = options.admission.quotas.produce.createThrottle(() => {
       this.#progressAtMs = clock.now();
       this.#advance();
@@ -189,11 +192,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     while (!this.#isScheduled && this.#canStart && this.#isWithinQuota) {
       this.#isScheduled = true;
       const bytes = this.#waiting?.frame.length ?? 0;
-      this.#dropScheduled = this.#options.scheduler.start(
-        this.sasl.payer,
-        bytes,
-        this.#onScheduled,
-      );
+      this.#dropScheduled = this.#lane.start(bytes, this.#onScheduled);
       this.#readFrame();
     }
     const { largeRequests } = this.#options;

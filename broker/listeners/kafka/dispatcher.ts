@@ -21,9 +21,8 @@ import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
-import { itemsPerTurn, nextTurn, type RequestContext } from '../../api/request.ts';
+import { itemMicros, nextTurn, type RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import { encodeVersionFallback } from './api-versions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
@@ -62,7 +61,7 @@ interface RunningRequest {
 }
 
 type Response = ResponseOf<KafkaApi> | undefined;
-type Origin = Pick<IncomingRequest, 'connection' | 'listener' | 'soon'>;
+type Origin = Pick<IncomingRequest, 'connection' | 'listener' | 'lane'>;
 
 const defaultTimeoutMs = 30_000;
 /** A longer timer would overflow and fire at once. */
@@ -123,7 +122,7 @@ export class Dispatcher {
     const call = { route, header, request, refusal: reader.refusal };
     const response = route.handler.isPipelined
       ? this.#runPipelined(call)
-      : reader.elementCount > itemsPerTurn
+      : this.#origin.lane.mustYield(reader.elementCount * itemMicros)
         ? this.#runInTurns(call)
         : this.#runAlone(call, handle);
     return {
@@ -153,7 +152,7 @@ export class Dispatcher {
       await nextTurn(context);
       return handle(call, context);
     });
-    await yieldToEventLoop(this.#origin);
+    await this.#origin.lane.yield();
     return response;
   }
 
@@ -203,7 +202,7 @@ export class Dispatcher {
     run: (context: KafkaContext) => Promise<Response>,
   ): Promise<Response> {
     const { admission, clock } = this.#options;
-    const { connection, listener, soon } = this.#origin;
+    const { connection, listener, lane } = this.#origin;
     const peer = this.#peer;
     const { credentials, hasAuthenticated } = peer.sasl;
     const timeoutMs = Math.min(handler.timeoutMs?.(request) ?? defaultTimeoutMs, maxTimeoutMs);
@@ -217,7 +216,7 @@ export class Dispatcher {
         listener,
         deadlineMs,
         signal,
-        soon,
+        lane,
         peer,
         version: header.version,
         clientId: header.clientId ?? '',
@@ -233,7 +232,7 @@ export class Dispatcher {
           connectionClosed: peer.closed,
           timeoutMs,
           signal,
-          soon,
+          lane,
         },
         start,
       );

@@ -5,10 +5,9 @@
  */
 
 import { batchHeaderBytes, batchPrefixBytes, layout } from '../../../proto/records/batch-layout.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
 import { type FetchApi, type FetchRequest, totalBatchBytes } from '../../api/fetch/fetch-api.ts';
 import type { PartitionData } from '../../api/fetch/partition-reader.ts';
-import type { RequestContext } from '../../api/request.ts';
+import { nextTurn, type RequestContext } from '../../api/request.ts';
 
 export async function fetchWithoutEmptyBatches(
   api: FetchApi,
@@ -22,7 +21,7 @@ export async function fetchWithoutEmptyBatches(
     for (let data = results[index]; data !== undefined && isInGap(data); data = results[index]) {
       results[index] = { ...data, batches: [], batchBytes: 0 };
       if (freeBytes <= 0) break;
-      await yieldToEventLoop(context);
+      await nextTurn(context);
       const partitions = [{ ...read, offset: data.nextOffset }];
       const [next] = (
         await api.fetch(context, { ...request, partitions, maxWaitMs: 0, maxBytes: freeBytes })

@@ -7,6 +7,7 @@
  */
 import { limits } from '../../../proto/model/limits.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
+import { type Contender, FairQueue } from '../../../proto/runtime/fair-queue.ts';
 
 export interface LargeRequest {
   readonly bytes: number;
@@ -17,12 +18,17 @@ export interface LargeRequest {
   onRevoked(): void;
 }
 
+/** One principal's waiting requests, oldest first. Its usage counts the requests that were granted. */
+interface Waiting extends Contender {
+  readonly requests: Set<LargeRequest>;
+}
+
 const checkIntervalMs = 2000;
 
 export class LargeRequests {
   readonly #clock: Clock;
-  /** By principal, in the order of their turns. Each set is oldest first, and never empty. */
-  readonly #waiting = new Map<string, Set<LargeRequest>>();
+  readonly #byPrincipal = new Map<string, Waiting>();
+  readonly #queue = new FairQueue<Waiting>();
   /** The granted requests, each with the timer of its next progress check. */
   readonly #granted = new Map<LargeRequest, Timer>();
   #freeBytes: number = limits.maxKafkaLargeRequestsBytes;
@@ -34,12 +40,16 @@ export class LargeRequests {
   /** The bytes of the requests that have a reservation, and of those that wait for one. */
   usage(): { reserved: number; waiting: number } {
     let waiting = 0;
-    for (const own of this.#waiting.values()) for (const { bytes } of own) waiting += bytes;
+    for (const { requests } of this.#queue.waiting)
+      for (const { bytes } of requests) waiting += bytes;
     return { reserved: limits.maxKafkaLargeRequestsBytes - this.#freeBytes, waiting };
   }
 
   isWaiting(request: LargeRequest | undefined): boolean {
-    return request !== undefined && this.#waiting.get(request.principal)?.has(request) === true;
+    return (
+      request !== undefined &&
+      this.#byPrincipal.get(request.principal)?.requests.has(request) === true
+    );
   }
 
   isGranted(request: LargeRequest | undefined): boolean {
@@ -48,27 +58,35 @@ export class LargeRequests {
 
   /** Queues the request. It may be granted before this returns. */
   reserve(request: LargeRequest): void {
-    const own = this.#waiting.get(request.principal) ?? new Set();
-    this.#waiting.set(request.principal, own.add(request));
+    const own = this.#byPrincipal.get(request.principal) ?? { used: 0, requests: new Set() };
+    own.requests.add(request);
+    this.#byPrincipal.set(request.principal, own);
+    this.#queue.add(own);
     this.#grant();
   }
 
   /** Frees the request's reservation or its place in the queue. Idempotent. */
   release(request: LargeRequest): void {
-    const own = this.#waiting.get(request.principal);
-    if (own?.delete(request) && own.size === 0) this.#waiting.delete(request.principal);
+    this.#dequeue(request);
     this.#granted.get(request)?.cancel();
     if (this.#granted.delete(request)) this.#freeBytes += request.bytes;
     this.#grant();
   }
 
+  #dequeue(request: LargeRequest): void {
+    const own = this.#byPrincipal.get(request.principal);
+    if (!own?.requests.delete(request) || own.requests.size > 0) return;
+    this.#byPrincipal.delete(request.principal);
+    this.#queue.delete(own);
+  }
+
   #grant(): void {
-    for (const [principal, own] of this.#waiting) {
-      const [request] = own;
+    for (let own = this.#queue.peek(); own !== undefined; own = this.#queue.peek()) {
+      const [request] = own.requests;
       if (request === undefined || request.bytes > this.#freeBytes) return;
-      own.delete(request);
-      this.#waiting.delete(principal);
-      if (own.size > 0) this.#waiting.set(principal, own);
+      this.#queue.serve(own);
+      own.used++;
+      this.#dequeue(request);
       this.#freeBytes -= request.bytes;
       this.#watch(request);
       request.onGranted();
@@ -79,7 +97,7 @@ export class LargeRequests {
     const before = request.receivedBytes();
     const dueBytes = (request.bytes * checkIntervalMs) / limits.maxKafkaContendedTransferMs;
     const timer = this.#clock.after(checkIntervalMs, () => {
-      if (this.#waiting.size === 0 || request.receivedBytes() - before >= dueBytes)
+      if (this.#byPrincipal.size === 0 || request.receivedBytes() - before >= dueBytes)
         return this.#watch(request);
       this.release(request);
       request.onRevoked();

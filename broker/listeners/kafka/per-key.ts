@@ -1,7 +1,8 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { nextTurn, type RequestContext } from '../../api/request.ts';
 
-const keysPerSlice = 64;
+const maxConcurrentKeys = 64;
 
 /**
  * Serves a request that names many groups, topics or other keys, each with its own outcome. A
@@ -15,15 +16,12 @@ export async function servePerKey<Result, Key = string>(
   fail: (key: Key, error: HighwaterError) => NoInfer<Result>,
 ): Promise<Result[]> {
   const distinct = [...new Set(keys)];
+  context.signal.throwIfAborted();
   const results: Result[] = [];
-  while (results.length < distinct.length) {
-    context.signal.throwIfAborted();
-    const slice = distinct.slice(results.length, results.length + keysPerSlice);
-    const pending = slice.map(async (key) => {
-      if (distinct.length > 1) await nextTurn(context);
-      return serve(key).catch((caught: unknown) => fail(key, HighwaterError.from(caught)));
-    });
-    results.push(...(await Promise.all(pending)));
-  }
+  const concurrency = Math.min(distinct.length, maxConcurrentKeys);
+  await forEachConcurrent(distinct.entries(), concurrency, async ([index, key]) => {
+    if (distinct.length > 1) await nextTurn(context);
+    results[index] = await serve(key).catch((caught) => fail(key, HighwaterError.from(caught)));
+  });
   return results;
 }

@@ -8,13 +8,10 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { SaslMechanism } from '../../../proto/model/users.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { ClientLane } from '../../../proto/runtime/scheduler.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import {
-  type ByteSocket,
-  claimSlot,
-  type Payer,
-  type PortResources,
-} from '../../../proto/runtime/socket.ts';
+import { type ByteSocket, claimSlot, type PortResources } from '../../../proto/runtime/socket.ts';
+import type { Payer } from '../../../proto/runtime/work-account.ts';
 import type { Admission } from '../../api/admission.ts';
 import { hostOf } from '../../security/access-control.ts';
 import type { Credentials, Login, Principal } from '../../security/authenticator.ts';
@@ -48,6 +45,7 @@ export class SaslSession {
   readonly #policy: AuthenticationPolicy;
   readonly #remote: string;
   readonly #closed: AbortSignal;
+  readonly #lane: ClientLane;
   #credentials: Credentials | undefined;
   #principal: Principal | undefined;
   #exchange: Exchange | undefined;
@@ -57,7 +55,9 @@ export class SaslSession {
     options: SaslOptions & PortResources,
     { remote, certificateSubject, listener }: ByteSocket,
     closed: AbortSignal,
+    lane: ClientLane,
   ) {
+    this.#lane = lane;
     this.#options = options;
     this.#policy = options.policyOf(listener);
     this.#remote = remote;
@@ -79,7 +79,7 @@ export class SaslSession {
   requestDelayMs(): number {
     if (this.#payer?.delayMs() === undefined) return 0;
     // Restarting the charge settles the time that the current request has used so far.
-    this.#options.scheduler.charge(this.#payer);
+    this.#lane.charge();
     return this.#payer.delayMs() ?? 0;
   }
 

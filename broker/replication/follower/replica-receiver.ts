@@ -28,7 +28,7 @@ import type {
 } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import { oncePerTick, outputStages } from '../../../proto/runtime/time-slicing.ts';
+import { oncePerTick, outputStages } from '../../../proto/runtime/tick.ts';
 import { decodeProducers } from '../../storage/log-metadata.ts';
 import type { OpenResponse, OpenStream, Report } from '../core/effects.ts';
 import type { Replica } from '../replica.ts';

@@ -26,7 +26,7 @@ import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offs
 import { type Clock, DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import { oncePerTick, outputStages } from '../../../proto/runtime/time-slicing.ts';
+import { oncePerTick, outputStages } from '../../../proto/runtime/tick.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import type { OpenResponse, RespondToOpen } from '../core/effects.ts';

@@ -13,7 +13,7 @@ import { controlMethods, type PeerMethod } from '../../../proto/link/methods.ts'
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { oncePerTick } from '../../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../../proto/runtime/tick.ts';
 import type { ProposalOutcome } from '../core/inputs.ts';
 import type { Replica } from '../replica.ts';
 

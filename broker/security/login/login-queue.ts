@@ -8,7 +8,7 @@
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 
 /** Each waiting login holds its secret and, over gRPC, up to one flow-control window. */
@@ -23,48 +23,44 @@ const failurePenaltyMs = 10;
 
 export class LoginQueue {
   readonly #clock: Clock;
-  readonly #thread = new Semaphore(1);
+  readonly #thread: FairSemaphore;
   readonly #busyTime: TokenBucket;
-  readonly #hosts = new Map<string, { readonly turn: Semaphore; waiting: number }>();
+  readonly #waitingByHost = new Map<string, number>();
   #waiting = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.#thread = new FairSemaphore(clock, { each: 1, total: 1 });
     this.#busyTime = new TokenBucket(clock, busyMsPerSecond, 1_000);
   }
 
   /** Runs an expensive check when it is the host's turn. Rejects with OVERLOADED if too many wait. */
   run<Result>(host: string, check: () => Promise<Result>): Promise<Result> {
-    return this.#admit(host, (turn) =>
-      turn.run(() => this.#thread.run(() => this.#runPaced(check))),
-    );
+    return this.wait(host, () => this.#thread.run(host, () => this.#runPaced(check)));
   }
 
   /** Counts a login that waits for something else against the limits, without blocking others. */
-  wait<Result>(host: string, start: () => Promise<Result>): Promise<Result> {
-    return this.#admit(host, start);
-  }
-
-  async #admit<Result>(host: string, task: (turn: Semaphore) => Promise<Result>): Promise<Result> {
-    const entry = this.#hosts.get(host) ?? { turn: new Semaphore(1), waiting: 0 };
+  async wait<Result>(host: string, start: () => Promise<Result>): Promise<Result> {
+    const waiting = this.#waitingByHost.get(host) ?? 0;
     // A host's share shrinks as the queue fills, which leaves capacity for the hosts that come later.
-    if (
-      entry.waiting >=
-      Math.min(loginLimits.maxWaitingPerHost, loginLimits.maxWaiting - this.#waiting)
-    )
+    if (waiting >= Math.min(loginLimits.maxWaitingPerHost, loginLimits.maxWaiting - this.#waiting))
       throw new HighwaterError(
         'OVERLOADED',
         'too many logins are waiting to be checked; retry later',
       );
-    this.#hosts.set(host, entry);
-    entry.waiting++;
-    this.#waiting++;
+    this.#count(host, 1);
     try {
-      return await task(entry.turn);
+      return await start();
     } finally {
-      this.#waiting--;
-      if (--entry.waiting === 0) this.#hosts.delete(host);
+      this.#count(host, -1);
     }
+  }
+
+  #count(host: string, change: number): void {
+    const waiting = (this.#waitingByHost.get(host) ?? 0) + change;
+    if (waiting === 0) this.#waitingByHost.delete(host);
+    else this.#waitingByHost.set(host, waiting);
+    this.#waiting += change;
   }
 
   async #runPaced<Result>(check: () => Promise<Result>): Promise<Result> {

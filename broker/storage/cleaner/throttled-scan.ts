@@ -5,8 +5,7 @@
 
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { sleep } from '../../../proto/runtime/sleep.ts';
-import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { HandlePool } from '../segment/handle-pool.ts';
 import {
@@ -17,8 +16,6 @@ import {
   scanSegment,
 } from '../segment/segment-scan.ts';
 
-/** The work between pauses is limited in time, because a few bytes can hold millions of records. */
-const sliceLimits = { maxMs: 5 };
 /** The batches of a step are verified without a pause. */
 const maxBatchesPerStep = 4_096;
 
@@ -79,7 +76,7 @@ export async function scanThrottled(
       const end = await scanSegment(lease.handle, range, (batch) =>
         batches.push(batch) < maxBatchesPerStep ? 'continue' : 'stop',
       );
-      const decision = await runInSlices(visitAll(batches, visit), options);
+      const decision = await runPausable(visitAll(batches, visit), options);
       await options.afterStep?.();
       await throttle.take(end.position - range.from);
       if (decision === 'continue' && end.kind === 'bad') return end;
@@ -105,20 +102,20 @@ function* visitAll(
 }
 
 /** Runs `work` with a pause after each slice, and abandons it if the throttle is closed. */
-async function runInSlices(
+async function runPausable(
   work: Pausable<Decision>,
   { clock, throttle }: ThrottledScanOptions,
 ): Promise<Decision> {
-  const slice = new TimeSlice(clock, sliceLimits);
+  const lane = schedulerOf(clock).background;
   beginActivity('log-cleaner');
   for (let awaited: unknown; ; ) {
+    if (lane.mustYield()) {
+      await lane.yield();
+      if (throttle.isClosed) return 'stop';
+      beginActivity('log-cleaner');
+    }
     const next = work.next(awaited);
     if (next.done === true) return next.value;
     awaited = next.value && (await next.value);
-    if (!slice.isExhausted) continue;
-    if (!throttle.isClosed) await sleep(clock, 0);
-    if (throttle.isClosed) return 'stop';
-    beginActivity('log-cleaner');
-    slice.reset();
   }
 }

@@ -14,7 +14,7 @@ import { type BatchHeader } from '../../../proto/records/batch-header.ts';
 import { isCompressionLoaded } from '../../../proto/records/compression/codecs.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
-import { TickAllowance, yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { type Scheduler, schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import {
   type CompressionJob,
   compressRecords,
@@ -35,8 +35,9 @@ export interface InspectionWorker {
 const KiB = 1024;
 const maxInlineCompressedBytes = 128 * KiB;
 const maxInlineUncompressedBytes = 512 * KiB;
-/** The bytes handled on the event loop in one tick. Compressing hostile input is by far the slowest. */
-const bytesPerTick = { parse: 4096 * KiB, decompress: 2048 * KiB, compress: 256 * KiB };
+/** The bytes that use up a tick's inline allowance. Compressing hostile input is by far the slowest. */
+const bytesPerTick = { decompress: 2048 * KiB, compress: 256 * KiB };
+const parsedBytesPerMicro = 400;
 /** Setting up a decompressor costs about as much as decompressing this many bytes. */
 const setupBytes = 8 * KiB;
 
@@ -49,25 +50,19 @@ const sameThread: InspectionWorker = {
 
 export class BatchInspector {
   readonly #worker: InspectionWorker;
-  readonly #clock: Clock;
+  readonly #scheduler: Scheduler;
   readonly #workerQueue: FairSemaphore;
-  readonly #allowances: Record<keyof typeof bytesPerTick, TickAllowance>;
 
   constructor(clock: Clock, worker = sameThread) {
-    this.#clock = clock;
+    this.#scheduler = schedulerOf(clock);
     this.#worker = worker;
-    this.#workerQueue = new FairSemaphore(clock, 1);
-    this.#allowances = {
-      parse: new TickAllowance(clock, bytesPerTick.parse),
-      decompress: new TickAllowance(clock, bytesPerTick.decompress),
-      compress: new TickAllowance(clock, bytesPerTick.compress),
-    };
+    this.#workerQueue = new FairSemaphore(clock, { each: 1, total: 2 });
   }
 
   /** Also spreads uncompressed batches over ticks, because a caller that reads from the cache never yields. */
   async inspect(job: InspectionJob, principal: string): Promise<Inspection> {
-    while (this.#allowances.parse.remaining <= 0) await yieldToEventLoop(this.#clock);
-    this.#allowances.parse.spend(job.header.byteLength);
+    const lane = this.#scheduler.current;
+    if (lane.mustYield(job.header.byteLength / parsedBytesPerMicro)) await lane.yield();
     return this.tryInline(job) ?? this.inspectInWorker(job, principal);
   }
 
@@ -84,7 +79,7 @@ export class BatchInspector {
     const { compression, byteLength } = job.header;
     if (compression === 0) return inspectBatch(job);
     if (
-      this.#allowances.decompress.remaining <= 0 ||
+      this.#scheduler.inlineAllowance <= 0 ||
       byteLength > maxInlineCompressedBytes ||
       !isCompressionLoaded(compression)
     )
@@ -92,7 +87,7 @@ export class BatchInspector {
     const result = inspectBatch(job, maxInlineUncompressedBytes);
     const outputBytes =
       result.kind === 'valid' ? result.uncompressedBytes : maxInlineUncompressedBytes;
-    this.#allowances.decompress.spend(setupBytes + byteLength + outputBytes);
+    this.#scheduler.spendInline((setupBytes + byteLength + outputBytes) / bytesPerTick.decompress);
     return result.kind === 'error' && result.code === 'RECORD_TOO_LARGE' ? undefined : result;
   }
 
@@ -110,8 +105,9 @@ export class BatchInspector {
 
   /** Returns undefined if this tick's allowance does not cover the job, or if there is no such codec. */
   tryCompressInline(job: CompressionJob): Buffer | undefined {
-    if (job.bytes.length > this.#allowances.compress.remaining) return undefined;
-    this.#allowances.compress.spend(Math.max(KiB, job.bytes.length));
+    const fraction = Math.max(KiB, job.bytes.length) / bytesPerTick.compress;
+    if (fraction > this.#scheduler.inlineAllowance) return undefined;
+    this.#scheduler.spendInline(fraction);
     return compressRecords(job);
   }
 

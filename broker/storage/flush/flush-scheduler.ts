@@ -9,7 +9,7 @@
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
-import { outputStages } from '../../../proto/runtime/time-slicing.ts';
+import { outputStages } from '../../../proto/runtime/tick.ts';
 import { type FlushShare, planFlush } from '../core/flush-plan.ts';
 import type { FlushJournal, JournaledLog } from './flush-journal.ts';
 import { type FlushLatency } from './flush-latency.ts';

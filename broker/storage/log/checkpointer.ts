@@ -6,7 +6,7 @@
  */
 import type { Timer } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { shouldUnload } from '../core/log-policies.ts';
 import type { LogContext } from '../log-context.ts';
 import type { CheckpointMode, PartitionLog } from './partition-log.ts';
@@ -74,7 +74,7 @@ export class Checkpointer {
     await forEachConcurrent(large, maxConcurrentCheckpoints, checkpoint);
     for (let start = 0; start < small.length; start += commitGroupSize) {
       // Logs that were only read need no commit, and would all be unloaded in a single tick.
-      if (start > 0) await yieldToEventLoop(this.#context.clock);
+      if (start > 0) await schedulerOf(this.#context.clock).background.yield();
       const group = small.slice(start, start + commitGroupSize);
       // Flush first. Otherwise the checkpoints would finish one by one, each with its own commit.
       const unloading = group.filter((log) => toUnload.has(log));

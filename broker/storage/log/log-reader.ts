@@ -12,6 +12,7 @@ import {
   readBatchHeader,
 } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import type { EpochHistory } from '../core/epoch-history.ts';
 import { indexIntervalBytes } from '../core/sparse-index.ts';
 import type { LogContext } from '../log-context.ts';
@@ -56,7 +57,7 @@ const minReadAheadBytes = 256 * 1024;
 /** Apart from its bytes, an inline read costs about as much as reading this many more. */
 const inlineOverheadBytes = 16 * 1024;
 
-type ReaderContext = Pick<LogContext, 'handles' | 'buffers' | 'inlineReads'>;
+type ReaderContext = Pick<LogContext, 'handles' | 'buffers' | 'clock' | 'limits'>;
 
 /** A live view of a log's epoch history, and of the truncations that can change it. */
 export interface EpochSource {
@@ -118,7 +119,8 @@ export class LogReader {
 
   get #mayReadInline(): boolean {
     return (
-      this.#context.inlineReads.remaining > 0 &&
+      this.#context.limits.maxInlineReadBytes > 0 &&
+      schedulerOf(this.#context.clock).inlineAllowance > 0 &&
       this.#positionsVersion === this.segments.version &&
       !this.segments.isSwapping &&
       !this.#log.isTruncating
@@ -126,13 +128,14 @@ export class LogReader {
   }
 
   #readInline(segment: Segment, search: BatchSearch, length: number): LogRead | undefined {
-    const { handles, buffers, inlineReads } = this.#context;
+    const { handles, buffers, clock, limits } = this.#context;
     const { position } = search.start;
     const handle = handles.peek(segment.path);
     if (handle === undefined || length <= 0 || position + length > segment.bytes) return undefined;
     const chunk = buffers.acquire(length);
     this.#isCached = handle.tryReadInline?.(chunk.bytes, position) === length;
-    if (this.#isCached) inlineReads.spend(length + inlineOverheadBytes);
+    if (this.#isCached)
+      schedulerOf(clock).spendInline((length + inlineOverheadBytes) / limits.maxInlineReadBytes);
     const selection = this.#isCached ? selectBatches(chunk.bytes, length, search) : undefined;
     if (selection?.kind === 'batches') return borrowedRead(selection, chunk);
     chunk.release();

@@ -26,7 +26,7 @@ import type {
   KeyValueOpener,
   KeyValueStore,
 } from '../../../proto/runtime/key-value.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { type IndexSnapshot, SparseIndex } from '../core/sparse-index.ts';
 import { encodeLogKeyAt } from '../log-key.ts';
 import type { SealedSegment, Segment } from './segment.ts';
@@ -38,7 +38,7 @@ const table = indexTables[0];
 const headerBytes = 24;
 const entryBytes = 24;
 /** Lookups are synchronous. Scanning a large node's segments in one tick could cost its lease. */
-const lookupsPerTick = 256;
+const lookupMicros = 40;
 /** About 3 MB at the default segment size. Sequential readers need no index. */
 const maxCachedIndexes = 64;
 
@@ -65,7 +65,6 @@ export class IndexStore {
   readonly #onFatal: (error: unknown) => void;
   /** Segments whose index is both in memory and persisted, oldest first. */
   readonly #cached = new Set<SealedSegment>();
-  #lookups = 0;
 
   constructor(store: KeyValueStore, clock: Clock, onFatal: (error: unknown) => void) {
     this.#store = store;
@@ -114,7 +113,8 @@ export class IndexStore {
     log: TopicIdPartition,
     segment: IndexedSegment,
   ): Promise<number | undefined> {
-    if (++this.#lookups % lookupsPerTick === 0) await yieldToEventLoop(this.#clock);
+    const lane = schedulerOf(this.#clock).current;
+    if (lane.mustYield(lookupMicros)) await lane.yield();
     return this.largestTimestamp(log, segment);
   }
 

@@ -3,7 +3,7 @@ import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { outputStages } from '../../../proto/runtime/time-slicing.ts';
+import { outputStages } from '../../../proto/runtime/tick.ts';
 import {
   createNodeRuntime,
   type NodeRuntime,

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { TimeSlice } from '../../../proto/runtime/time-slicing.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 
 const sliceBytes = 1024 * 1024;
 
@@ -10,13 +10,11 @@ export async function digest(
   parts: readonly Uint8Array[],
 ): Promise<string> {
   const hash = createHash(algorithm);
-  const slice = new TimeSlice(nodeClock, { maxBytes: sliceBytes });
+  const lane = schedulerOf(nodeClock).background;
   for (const part of parts)
     for (let at = 0; at < part.length; at += sliceBytes) {
-      if (slice.isExhausted) await slice.yield();
-      const bytes = part.subarray(at, at + sliceBytes);
-      hash.update(bytes);
-      slice.spend(1, bytes.length);
+      if (lane.mustYield()) await lane.yield();
+      hash.update(part.subarray(at, at + sliceBytes));
     }
   return hash.digest('base64');
 }

@@ -8,7 +8,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { groupBy } from '../../../proto/model/group-by.ts';
 import { abortError, listenForAbort, throwIfAborted } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../../proto/runtime/tick.ts';
 import { type Fetched, hasWholeBatch } from './core/committed-batches.ts';
 import { type Bounds, partitionName } from './core/progress.ts';
 
@@ -261,7 +261,7 @@ class Batcher<Query extends Partition, Result> {
 
   async #drain(node: number, queue: Set<Waiter<Query, Result>>): Promise<void> {
     while (queue.size > 0) {
-      await yieldToEventLoop(this.#clock);
+      await endOfTick(this.#clock);
       // A request may name a partition only once.
       const taken = new Map<string, Waiter<Query, Result>>();
       const take = (): Query[] => {

@@ -9,7 +9,7 @@ import { limits } from '../../model/limits.ts';
 import type { BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 import { formatSubject } from '../../runtime/node/tls.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
-import type { ConnectionScheduler } from '../../runtime/socket.ts';
+import type { ClientLane, OpenLane } from '../../runtime/scheduler.ts';
 import { errorToStatus, type RpcStatus } from '../status.ts';
 import type {
   AcceptCall,
@@ -37,7 +37,6 @@ const enhanceYourCalm = 11;
 /** State captured from an HTTP/2 stream before grpc-js turns it into a call. */
 export interface ArrivingStream {
   readonly http2Stream: ServerHttp2Stream;
-  readonly scheduler: ConnectionScheduler;
   /** Undefined if the call does not use compression. */
   readonly decompress: Decompress | undefined;
 }
@@ -48,6 +47,7 @@ interface ServerTransportOptions extends Partial<ArrivingStream> {
   readonly listener: string | undefined;
   readonly admission: CallAdmission;
   readonly accept: AcceptCall;
+  readonly openLane: OpenLane;
   /** Request bytes that have been received but not yet delivered to a handler. */
   readonly requestBudget: MemoryBudget;
   /** Unread responses of unary calls and closed streams. Open streams have their own limit. */
@@ -55,6 +55,7 @@ interface ServerTransportOptions extends Partial<ArrivingStream> {
 }
 
 export class GrpcServerTransport implements ServerTransport {
+  readonly lane: ClientLane;
   readonly #call: ServerInterceptingCallInterface;
   readonly #options: ServerTransportOptions;
   readonly #requestMemory: BudgetAccount;
@@ -76,6 +77,7 @@ export class GrpcServerTransport implements ServerTransport {
   constructor(call: ServerInterceptingCallInterface, options: ServerTransportOptions) {
     this.#call = call;
     this.#options = options;
+    this.lane = options.openLane(options.http2Stream?.session ?? this, () => this.#admitted?.payer);
     this.#direct = isDirectStream(options.http2Stream) ? options.http2Stream : undefined;
     const remote = (): string => call.getPeer();
     const slot = options.admission.slotOf(options.http2Stream);
@@ -150,11 +152,6 @@ export class GrpcServerTransport implements ServerTransport {
     if (this.#isStream) this.#responseMemory.charge(this.#options.http2Stream?.writableLength ?? 0);
   }
 
-  schedule(work: () => void): void {
-    if (this.#options.scheduler === undefined) work();
-    else this.#options.scheduler.resume(this.#admitted?.payer, work);
-  }
-
   #admit(call: IncomingCall): void {
     const { http2Stream, admission } = this.#options;
     const reject = (error: unknown): void => this.close(errorToStatus(error));
@@ -172,9 +169,9 @@ export class GrpcServerTransport implements ServerTransport {
 
   #accept(call: IncomingCall, admitted: AdmittedCall): void {
     if (this.#isClosed) return;
-    const { http2Stream, scheduler } = this.#options;
+    const { http2Stream } = this.#options;
     this.#admitted = admitted;
-    scheduler?.charge(admitted.payer);
+    this.lane.charge();
     this.#listener = this.#options.accept(call, this);
     if (http2Stream?.destroyed === false) admitted.account.charge(1);
   }
@@ -221,11 +218,8 @@ export class GrpcServerTransport implements ServerTransport {
   }
 
   #scheduleDelivery(bytes: number, deliver: () => void): void {
-    const { scheduler } = this.#options;
-    if (scheduler === undefined) return deliver();
     // A delivery that runs at once may itself queue the next one.
-    this.#dropDelivery =
-      scheduler.start(this.#admitted?.payer, bytes, deliver) ?? this.#dropDelivery;
+    this.#dropDelivery = this.lane.start(bytes, deliver) ?? this.#dropDelivery;
   }
 
   /** Also drops the queued message, which would otherwise hold memory that nothing accounts for. */

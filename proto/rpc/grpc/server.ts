@@ -26,10 +26,10 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../runtime/rpc.ts';
+import { type OpenLane, schedulerOf } from '../../runtime/scheduler.ts';
 import type { SocketProtocol } from '../../runtime/socket.ts';
 import { CallAcceptor, HandlerTable } from '../call-acceptor.ts';
 import { type AuthenticateCall, CallAdmission } from './admission.ts';
-import { CallScheduler } from './call-scheduler.ts';
 import type { SchemaFiles } from './descriptor-index.ts';
 import { HealthService } from './health.ts';
 import { addReflection } from './reflection.ts';
@@ -94,7 +94,7 @@ export class GrpcServer implements RpcServer {
   readonly #requestBudget: MemoryBudget;
   readonly #responseBudget: MemoryBudget;
   readonly #admission: CallAdmission;
-  readonly #scheduler: CallScheduler;
+  readonly #openLane: OpenLane;
   readonly #decompressor = new Decompressor();
   readonly #server: Server;
   #injector: ReturnType<Server['createConnectionInjector']> | undefined;
@@ -118,8 +118,7 @@ export class GrpcServer implements RpcServer {
     });
     this.#health = new HealthService(this.#handlers, clock, isReady);
     this.#sessions = new SessionTracker(options.clock);
-    this.#scheduler = new CallScheduler(
-      clock,
+    this.#openLane = schedulerOf(clock).openServer(
       () => this.#requestBudget.used > this.#requestBudget.limit / 2,
     );
     this.#requestBudget = new MemoryBudget(
@@ -190,12 +189,7 @@ export class GrpcServer implements RpcServer {
         },
         onStream: (http2Stream, headers) => {
           this.#admission.onStream(http2Stream);
-          const scheduler = this.#scheduler.forConnection(http2Stream.session ?? http2Stream);
-          this.#arriving = {
-            http2Stream,
-            scheduler,
-            decompress: this.#decompressor.takeOver(headers),
-          };
+          this.#arriving = { http2Stream, decompress: this.#decompressor.takeOver(headers) };
         },
       }),
     );
@@ -272,7 +266,7 @@ export class GrpcServer implements RpcServer {
         const resources = {
           requestBudget: this.#requestBudget,
           responseBudget: this.#responseBudget,
-          scheduler: this.#scheduler.forConnection(socket),
+          openLane: this.#openLane,
           slot,
         };
         attachSocket(socket, (accepted) => protocol.accept({ ...accepted, listener }, resources));
@@ -335,6 +329,7 @@ export class GrpcServer implements RpcServer {
       requestBudget: this.#requestBudget,
       responseBudget: this.#responseBudget,
       admission: this.#admission,
+      openLane: this.#openLane,
       ...stream,
     });
   }

@@ -14,7 +14,7 @@ import { formatHostPort } from '../../model/host-port.ts';
 import { limits } from '../../model/limits.ts';
 import { Semaphore } from '../concurrency.ts';
 import { RateLimitedLogger } from '../rate-limited-logger.ts';
-import { yieldToEventLoop } from '../time-slicing.ts';
+import { endOfTick } from '../tick.ts';
 import { type ConnectionLimits, limitConnections } from './connection-limits.ts';
 import {
   describeCertificateError,
@@ -148,7 +148,7 @@ export class PortAcceptor {
   #routeLargeOpening(socket: Socket): void {
     void this.#largeOpenings.run(() => {
       this.#route(socket, true);
-      return yieldToEventLoop(this.#options.clock);
+      return endOfTick(this.#options.clock);
     });
   }
 

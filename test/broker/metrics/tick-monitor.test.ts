@@ -4,7 +4,7 @@ import { monitorTicks, type TickStats } from '../../../broker/metrics/tick-monit
 import { attributeActivity, beginActivity, keepActivity } from '../../../proto/runtime/activity.ts';
 import { type LogFields, silentLogger } from '../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { yieldToEventLoop } from '../../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../../proto/runtime/tick.ts';
 
 /** Monitors the real event loop with clocks that only `work` advances. */
 function monitored() {
@@ -24,7 +24,7 @@ function monitored() {
   return { lines, stats, work };
 }
 
-const nextTick = (): Promise<void> => yieldToEventLoop(nodeClock);
+const nextTick = (): Promise<void> => endOfTick(nodeClock);
 
 describe('the tick monitor', () => {
   it('blames a long tick on the operation and principal that took most of it', async () => {

@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { tokenAuthenticator } from '../../../broker/security/token-authenticator.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 
 function call(credentials: {
   authorization?: string;
@@ -13,7 +15,7 @@ function call(credentials: {
     certificateSubject,
     signal: new AbortController().signal,
     timeoutMs: 1_000,
-    soon: (callback) => callback(),
+    lane: schedulerOf(nodeClock).background,
   };
 }
 

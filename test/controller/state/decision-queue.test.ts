@@ -98,7 +98,7 @@ describe('controller request queue', () => {
     const order: string[] = [];
     // Virtual time does not advance while code runs, so charge a full time slice per decision.
     const clock = {
-      now: () => order.length * limits.rpcTimeSliceMs,
+      now: () => order.length * limits.tickBudgetMs,
       soon: (callback: () => void) => time.clock.soon(callback),
     };
     const queue = new DecisionQueue(Object.assign(loneController().log, { clock }));
@@ -119,7 +119,7 @@ describe('controller request queue', () => {
     const slowToReplay = (storageStamp: number) => () => ({
       ...decided('done'),
       get records() {
-        nowMs += limits.rpcTimeSliceMs;
+        nowMs += limits.tickBudgetMs;
         return [record('brokerStamped', { ...stamped, storageStamp })];
       },
     });

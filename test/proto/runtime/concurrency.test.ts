@@ -1,14 +1,9 @@
 import { setImmediate as tick } from 'node:timers/promises';
 import { describe, expect, it, test } from 'vitest';
-import {
-  FairQueue,
-  FairSemaphore,
-  forEachConcurrent,
-  Semaphore,
-} from '../../../proto/runtime/concurrency.ts';
+import { FairSemaphore, forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { VirtualTime } from '../../support/runtime/virtual-time.ts';
-import { SlowWork } from '../rpc/grpc/slow-work.ts';
 import { stall } from './stall.ts';
 
 describe('Semaphore', () => {
@@ -41,25 +36,21 @@ describe('Semaphore', () => {
   });
 });
 
-describe('FairQueue', () => {
+describe('FairSemaphore without a total', () => {
   it('keeps serving the callers of one key while another key is stalled', async () => {
-    const work = new SlowWork();
-    const context = () => ({ ...work.clock, signal: new AbortController().signal });
-    const queue = new FairQueue<string>();
-    const { wait } = stall();
+    const semaphore = new FairSemaphore(nodeClock, { each: 2 });
+    const { stalled, wait } = stall();
     const twenty = (key: string, task: () => Promise<void>) =>
-      Promise.all(Array.from({ length: 20 }, () => queue.run(key, context(), task)));
+      Promise.all(Array.from({ length: 20 }, () => semaphore.run(key, task)));
     void twenty('stalled', wait);
-    await twenty('quick', async () => work.do());
-    expect(work.count).toBe(20);
-    expect(work.maxPerTick).toBeLessThanOrEqual(4);
+    expect(await twenty('quick', () => tick())).toHaveLength(20);
+    expect(stalled.calls).toBe(2);
   });
 
   it('removes cancelled callers from a stalled queue without reducing its concurrency', async () => {
-    const { clock } = new SlowWork();
-    const queue = new FairQueue<string>();
+    const semaphore = new FairSemaphore(nodeClock, { each: 2 });
     const { stalled, wait } = stall();
-    const enqueue = ({ signal }: AbortController) => queue.run('s', { ...clock, signal }, wait);
+    const enqueue = ({ signal }: AbortController) => semaphore.run('s', wait, signal);
     const [stays, goes] = [new AbortController(), new AbortController()];
     const results = [stays, goes].map(enqueue);
     const left: unknown[] = [];
@@ -107,7 +98,7 @@ describe('FairSemaphore', () => {
   /** Queues 100 tasks of each principal's duration, and counts those that end within a second. */
   async function finishedTasks(durationsMs: readonly number[]): Promise<number[]> {
     const time = new VirtualTime();
-    const semaphore = new FairSemaphore(time.clock, 1);
+    const semaphore = new FairSemaphore(time.clock, { each: 1, total: 2 });
     const principals = durationsMs.map((ms) => ({ ms, finished: 0 }));
     for (const [name, principal] of principals.entries())
       for (let count = 0; count < 100; count++)

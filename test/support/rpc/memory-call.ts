@@ -12,6 +12,7 @@ import type {
   ServerTransportListener,
 } from '../../../proto/rpc/transport.ts';
 import type { RpcBytes } from '../../../proto/runtime/rpc.ts';
+import { type ClientLane, schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import type { CallOnConnection, ConnectionEnd } from './connection-end.ts';
 
 const unavailable = 14;
@@ -126,6 +127,7 @@ interface Lanes {
 /** The server's end of a call in memory. */
 class MemoryServerCall implements ServerTransport, CallOnConnection {
   readonly canCoalesce = true;
+  readonly lane: ClientLane;
   readonly #end: ConnectionEnd;
   readonly #caller: Caller;
   #lanes: Lanes | undefined;
@@ -133,22 +135,20 @@ class MemoryServerCall implements ServerTransport, CallOnConnection {
   #isClosed = false;
   #isFinished = false;
   readonly requestReceiver = {
-    onMessage: (bytes: Buffer) => {
-      if (!this.#isClosed) this.#listener?.onMessage(bytes);
-    },
-    onEnd: () => {
-      if (!this.#isClosed) this.#listener?.onHalfClose();
-    },
+    onMessage: (bytes: Buffer) => this.#deliver((listener) => listener.onMessage(bytes)),
+    onEnd: () => this.#deliver((listener) => listener.onHalfClose()),
   };
 
   constructor(end: ConnectionEnd, caller: Caller) {
     this.#end = end;
     this.#caller = caller;
+    this.lane = schedulerOf(end.clock).openServer(() => false)(end, () => undefined);
   }
 
-  /** Work takes no virtual time, so it never needs to be deferred. */
-  schedule(work: () => void): void {
-    work();
+  #deliver(deliver: (listener: ServerTransportListener) => void): void {
+    this.lane.start(0, () => {
+      if (!this.#isClosed && this.#listener !== undefined) deliver(this.#listener);
+    });
   }
 
   /** The call has reached the server. */

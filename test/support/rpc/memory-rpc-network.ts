@@ -29,6 +29,7 @@ import type {
   UnaryHandler,
   UnaryMethod,
 } from '../../../proto/runtime/rpc.ts';
+import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import type {
   ByteSocket,
   PortResources,
@@ -249,24 +250,18 @@ class MemoryServer implements RpcServer {
   readonly #handlers = new HandlerTable();
   readonly #acceptor: CallAcceptor;
   readonly #listener: MemoryListener;
-  readonly #resources: PortResources = {
-    requestBudget: new MemoryBudget(limits.maxRpcReceiveBytes, () => undefined),
-    responseBudget: new MemoryBudget(limits.maxRpcUnreadResponseBytes, () => undefined),
-    scheduler: {
-      start(_payer, _bytes, work) {
-        work();
-        return undefined;
-      },
-      resume: (_payer, work) => work(),
-      charge() {},
-    },
-    slot: { name: '', claim: () => true },
-  };
+  readonly #resources: PortResources;
   #sharedProtocol: SocketProtocol | undefined;
   #stopping: Promise<void> | undefined;
 
   constructor(network: MemoryRpcNetwork, process: MemoryProcess) {
     this.#network = network;
+    this.#resources = {
+      requestBudget: new MemoryBudget(limits.maxRpcReceiveBytes, () => undefined),
+      responseBudget: new MemoryBudget(limits.maxRpcUnreadResponseBytes, () => undefined),
+      openLane: schedulerOf(process.clock).openServer(() => false),
+      slot: { name: '', claim: () => true },
+    };
     this.#acceptor = new CallAcceptor({
       handlers: this.#handlers,
       clock: process.clock,

@@ -18,6 +18,8 @@ export interface VirtualClockOptions {
   readonly originMs?: number;
   /** How far this node's wall clock is ahead of the true one. */
   readonly wallSkewMs?: number;
+  /** Ends slices of work early. Without it, only estimates do, because work takes no virtual time. */
+  readonly preempt?: Clock['preempt'];
 }
 
 /** The event queue behind a clock. Times are integer virtual microseconds. */
@@ -31,6 +33,7 @@ const wallStartMs = 1_767_225_600_000;
 
 export class VirtualClock implements Clock {
   readonly name: string;
+  readonly preempt: Clock['preempt'];
   readonly #scheduler: EventScheduler;
   readonly #rate: number;
   readonly #originMs: number;
@@ -41,6 +44,7 @@ export class VirtualClock implements Clock {
 
   constructor(name: string, scheduler: EventScheduler, options: VirtualClockOptions = {}) {
     this.name = name;
+    this.preempt = options.preempt;
     this.#scheduler = scheduler;
     this.#rate = options.rate ?? 1;
     this.#originMs = options.originMs ?? 0;

@@ -8,7 +8,7 @@ import {
   partitionNumber,
 } from '../../../../proto/model/ids.ts';
 import { quoteName } from '../../../api/hosted-partitions.ts';
-import { itemsPerTurn, nextTurn, type RequestContext } from '../../../api/request.ts';
+import { itemMicros, nextTurn, type RequestContext } from '../../../api/request.ts';
 import { servePerKey } from '../per-key.ts';
 
 const defaultTimeoutMs = 30_000;
@@ -27,8 +27,8 @@ export async function runItems<Item, Result>(
   handler: ItemHandler<NoInfer<Item>, Result>,
 ): Promise<Result[]> {
   const byName = new Map<string, { item: Item; isRepeated: boolean }>();
-  for (const [at, item] of items.entries()) {
-    if ((at + 1) % itemsPerTurn === 0) await nextTurn(context);
+  for (const item of items) {
+    if (context.lane.mustYield(itemMicros)) await nextTurn(context);
     const name = handler.nameOf(item);
     byName.set(name, { item, isRepeated: byName.has(name) });
   }

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { maxReadBytes } from '../../../../broker/api/fetch/delayed-fetch.ts';
-import { itemsPerTurn } from '../../../../broker/api/request.ts';
+import { itemMicros } from '../../../../broker/api/request.ts';
 import {
   type FetchResponse,
   fetchService,
@@ -10,7 +10,7 @@ import type { TopicId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
-import { oncePerTick } from '../../../../proto/runtime/time-slicing.ts';
+import { oncePerTick } from '../../../../proto/runtime/tick.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
 import { apiFixture, fakePartitions } from '../api-fixture.ts';
 import {
@@ -294,6 +294,7 @@ describe('fetch size limits', () => {
 });
 
 describe('a fetch of thousands of partitions', () => {
+  const itemsPerTurn = (1_000 * limits.tickBudgetMs) / itemMicros;
   const partitions = elsewhere(3 * itemsPerTurn);
   const streamDefaults = { creditBytes: 1e6, level: 'leader', maxMessageBytes: 0 } as const;
 

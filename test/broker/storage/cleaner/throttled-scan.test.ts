@@ -14,6 +14,7 @@ import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
+import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
 const codec = new BatchCodec(new BatchInspector(nodeClock), 'log');
@@ -24,32 +25,21 @@ const records = Array.from({ length: 3_500 }, (_, at) => ({
   value: at < 3_000 ? 'v' : null,
 }));
 
-/** Builds the offset map with a clock on which every time slice expires at once. */
-async function buildMapSlowly(onPause: (throttle: TokenBucket) => void) {
+/** Builds the offset map with a clock on which every chance to yield takes a millisecond. */
+async function buildMapSlowly(stopsAfterMs?: number) {
   const handles = new HandlePool(new MemoryDisk().mount(), 10);
   const batch = keyedBatch({ baseOffset: 0 }, records);
   await writeAll((await handles.lease('/0.log', 'create')).handle, [batch], 0);
-  let clockReads = 0;
-  const clock: Clock = {
-    ...nodeClock,
-    now: () => 100 * clockReads++,
-    after(ms, callback) {
-      return nodeClock.after(ms, () => {
-        onPause(throttle);
-        callback();
-      });
-    },
-  };
+  const time = new VirtualTime();
+  const clock = time.clockFor('node', { preempt: () => 1 });
   const throttle = new TokenBucket(clock, 1e9);
+  if (stopsAfterMs !== undefined) clock.after(stopsAfterMs, () => throttle.close());
   const segment = { path: '/0.log', bytes: batch.length, baseOffset: 0, endOffset: 3_500 };
   const options = { handles, clock, throttle };
   const map = createOffsetMap({ maxBytes: 1e6, maxKeys: 3_000 });
-  const built = await buildOffsetMap(
-    map,
-    { segments: [segment], from: 0, aborted: noAborts, codec },
-    options,
-  );
-  return { segment, options, map, built };
+  const source = { segments: [segment], from: 0, aborted: noAborts, codec };
+  const built = await time.complete(buildOffsetMap(map, source, options), 100);
+  return { time, segment, options, map, built };
 }
 
 describe('throttled segment scan', () => {
@@ -63,17 +53,11 @@ describe('throttled segment scan', () => {
     let nowMs = 0;
     const visited: number[] = [];
     const slices: number[][] = [];
-    const clock: Clock = {
-      ...nodeClock,
-      now: () => nowMs,
-      after(ms, callback) {
-        slices.push(visited.splice(0));
-        return nodeClock.after(ms, callback);
-      },
-    };
+    const clock: Clock = { ...nodeClock, now: () => nowMs };
     const options = { handles, clock, throttle: new TokenBucket(clock, 1e9) };
     const end = await scanThrottled(segment, options, ({ header }) => {
-      nowMs += 3;
+      if (visited.length === 0) clock.soon(() => slices.push(visited.splice(0)));
+      nowMs += 6;
       visited.push(header.baseOffset);
       return 'continue';
     });
@@ -82,9 +66,9 @@ describe('throttled segment scan', () => {
   });
 
   it('pauses within a large batch while mapping, filtering and rewriting it', async () => {
-    let pauses = 0;
-    const { segment, options, map, built } = await buildMapSlowly(() => pauses++);
-    expect([built, pauses]).toEqual([{ kind: 'built', mapEnd: 3_500 }, 3]);
+    const { time, segment, options, map, built } = await buildMapSlowly();
+    // Once before the batch, and after each 1,024 of its records.
+    expect([built, time.now()]).toEqual([{ kind: 'built', mapEnd: 3_500 }, 4]);
     const times = { nowMs: 5, dropTombstonesBelow: 0, deleteRetentionMs: 1_000 };
     const pass = {
       ...times,
@@ -97,19 +81,21 @@ describe('throttled segment scan', () => {
     };
     const emitted: Buffer[] = [];
     const filter = new BatchFilter(pass, ({ bytes }) => emitted.push(bytes));
-    const end = await scanThrottled(segment, options, function* (batch) {
+    const scan = scanThrottled(segment, options, function* (batch) {
       yield* filter.take(batch);
       return 'continue' as const;
     });
-    expect([end.kind, pauses]).toEqual(['whole', 9]);
+    const end = await time.complete(scan, 100);
+    expect([end.kind, time.now()]).toEqual(['whole', 11]);
     expect(decodeBatches(Buffer.concat(emitted)).flatMap((batch) => batch.records)).toEqual(
       records.map((record, offset) => ({ ...record, offset, timestamp: 1 })).slice(500),
     );
   });
 
   it('stops building the offset map when cancelled in the middle of a batch', async () => {
-    const { built, map } = await buildMapSlowly((throttle) => throttle.close());
+    const { built, map } = await buildMapSlowly(1.5);
     expect(built).toEqual({ kind: 'stopped' });
+    expect(map.size).toBeGreaterThan(0);
     expect(map.size).toBeLessThan(3_000);
   });
 });

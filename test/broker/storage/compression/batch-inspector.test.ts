@@ -10,7 +10,7 @@ import { findCodec, loadCompression } from '../../../../proto/records/compressio
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { compressionId } from '../../../../proto/records/compression-id.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
-import { yieldToEventLoop } from '../../../../proto/runtime/time-slicing.ts';
+import { endOfTick } from '../../../../proto/runtime/tick.ts';
 import { batchOfSize } from '../../../proto/records/records.ts';
 
 function jobOf(valueBytes: number, codec = gzipCodec): InspectionJob {
@@ -26,7 +26,7 @@ describe('BatchInspector', () => {
     const job = jobOf(100_000);
     const results = Array.from({ length: 50 }, () => inspector.tryInline(job)?.kind);
     expect([results[0], results[49]]).toEqual(['valid', undefined]);
-    await yieldToEventLoop(nodeClock);
+    await endOfTick(nodeClock);
     expect(inspector.tryInline(job)?.kind).toBe('valid');
   });
 
@@ -67,7 +67,7 @@ describe('BatchInspector', () => {
     const bytes = batchOfSize(1e6);
     const job = { bytes, header: readBatchHeader(bytes, 0) as BatchHeader };
     let opened = 0;
-    const inFirstTick = yieldToEventLoop(nodeClock).then(() => opened);
+    const inFirstTick = endOfTick(nodeClock).then(() => opened);
     for (; opened < 20; opened++) await inspector.inspect(job, 'anna');
     expect(await inFirstTick).toBeLessThanOrEqual(5);
   });

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { Stopwatch } from '../../../../proto/rpc/grpc/stopwatch.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
-import { outputStages, yieldToEventLoop } from '../../../../proto/runtime/time-slicing.ts';
+import { Stopwatch } from '../../../../proto/runtime/stopwatch.ts';
+import { endOfTick, outputStages } from '../../../../proto/runtime/tick.ts';
 import { clockConformance } from '../clock.conformance.ts';
 
 describe('nodeClock', () => {
@@ -19,13 +19,13 @@ describe('nodeClock', () => {
     const stopwatch = new Stopwatch({ ...nodeClock, now: () => nowMs });
     const charged = { alice: 0, bob: 0 };
     const work = (ms: number): void => outputStages(nodeClock).soon(() => (nowMs += ms));
-    stopwatch.start({ charge: (ms) => (charged.alice += ms) });
+    stopwatch.start({ payer: {}, charge: (ms: number) => (charged.alice += ms) });
     work(1);
-    stopwatch.start({ charge: (ms) => (charged.bob += ms) });
+    stopwatch.start({ payer: {}, charge: (ms: number) => (charged.bob += ms) });
     work(10);
     stopwatch.stop();
     work(100);
-    await yieldToEventLoop(nodeClock);
+    await endOfTick(nodeClock);
     stopwatch.stop();
     expect(charged).toEqual({ alice: 1, bob: 10 });
   });
@@ -37,9 +37,9 @@ describe('nodeClock', () => {
       if (++count < 5) stages.soon(step);
     };
     stages.soon(step);
-    await yieldToEventLoop(nodeClock);
+    await endOfTick(nodeClock);
     expect(count).toBe(3);
-    await yieldToEventLoop(nodeClock);
+    await endOfTick(nodeClock);
     expect(count).toBe(5);
   });
 });

@@ -1,0 +1,347 @@
+/**
+ * Shares an event loop between control traffic, clients and background work (rule F29).
+ *
+ * Long synchronous work delays heartbeats and can get a node fenced. So clients and background work
+ * together get one budget per tick, and what exceeds it waits in a queue while timers and peer
+ * traffic run. Control work does not depend on that budget, and leaves the queue first.
+ *
+ * Otherwise the party that has used the least time goes next: a principal, however many connections
+ * it has, or the background work as a whole. While another principal is active, a party also gets only
+ * part of each tick, and if it has more to do, it then rests for half that time. A write needs several
+ * ticks, and would otherwise wait behind a busy party in each.
+ *
+ * Invariant: while work is ready in the queue, only that work can start a tick's budget.
+ */
+import { limits } from '../model/limits.ts';
+import { bindActivity } from './activity.ts';
+import type { Clock } from './clock.ts';
+import { FairQueue } from './fair-queue.ts';
+import { Stopwatch } from './stopwatch.ts';
+import { type Payer, PrincipalAccounts, WorkAccount } from './work-account.ts';
+
+/**
+ * A party's way onto the event loop. Anything may change across a yield.
+ *
+ * @example
+ * for (const item of items) {
+ *   if (lane.mustYield(20)) await lane.yield();
+ *   handle(item);
+ * }
+ */
+export interface Lane {
+  /**
+   * Whether the party has used up its slice. A slice ends by the clock or by the sum of the estimates,
+   * whichever is first, so that work is sliced on virtual time too.
+   */
+  mustYield(estimatedMicros?: number): boolean;
+  /** Resolves at the party's next turn. */
+  yield(): Promise<void>;
+  /** Calls `callback` at the party's next turn. It may hold what others wait for, so no quota delays it. */
+  soon(callback: () => void): void;
+}
+
+/** The lane of one client connection or call. */
+export interface ClientLane extends Lane {
+  /** Starts a request that holds `bytes` of memory. If it must wait, returns a function that drops it. */
+  start(bytes: number, work: () => void): (() => void) | undefined;
+  /** Charges the rest of the current callback, for work that cannot be deferred. */
+  charge(): void;
+}
+
+/** Any object can identify the connection. `payer` returns undefined before sign-in. */
+export type OpenLane = (connection: object, payer: () => Payer | undefined) => ClientLane;
+
+/** The most that each kind of party gets of one tick. */
+const shareMs = { control: 10, background: 10, client: limits.tickBudgetMs, producer: 1 };
+/** A job of the node lets the others of its lane have a turn after this long. */
+const jobTurnMs = 1;
+/** Caps the attempts to run queued work per tick. Each costs a callback, even if no time is left. */
+const maxAttemptsPerTick = 1_024;
+/** A principal counts as active for this long after its last request. */
+const activeMs = 100;
+/** How much of a party's past usage counts against it. */
+const maxLeadMs = 250;
+/** How soon throttled work notices that its quota was raised or removed. */
+const recheckMs = 250;
+/** Work that frees memory at this rate earns the time that it takes beyond the tick's budget. */
+const overtimeBytesPerMs = 20_000;
+
+const hasWork = (account: WorkAccount): boolean => account.size > 0;
+
+/** A clock stands for one event loop. */
+const schedulers = new WeakMap<Clock, Scheduler>();
+
+export function schedulerOf(clock: Clock): Scheduler {
+  let scheduler = schedulers.get(clock);
+  if (scheduler === undefined) {
+    scheduler = new Scheduler(clock);
+    schedulers.set(clock, scheduler);
+  }
+  return scheduler;
+}
+
+export class Scheduler {
+  readonly #clock: Clock;
+  readonly #stopwatch: Stopwatch<WorkAccount>;
+  readonly #control = new WorkAccount('control');
+  readonly #producer = new WorkAccount('producer');
+  readonly #background = new WorkAccount('background');
+  /** Raft, and the metadata that a lease depends on. */
+  readonly control = this.#urgentLane(this.#control);
+  /** The node's other work, such as timers, loading, compaction and uploads. */
+  readonly background = this.#lane(() => this.#background, this);
+  /**
+   * The encoding of records in an application. Only estimates end its slices, so that the timing of a
+   * process does not decide which records share a batch.
+   */
+  readonly producer = this.#urgentLane(this.#producer);
+  /** The parties within the budget that have more to do and are not paused. */
+  readonly #ready = new FairQueue<WorkAccount>({
+    maxCredit: limits.tickBudgetMs,
+    maxDebt: maxLeadMs,
+  });
+  #lastRun: { readonly account: WorkAccount; readonly sinceMs: number } | undefined;
+  /** The accounts of the last two principals that started work. */
+  #latest: WorkAccount | undefined;
+  #previous: WorkAccount | undefined;
+  #tick = 0;
+  #isTickOpen = false;
+  /** When this tick's budget started, or undefined if none of it has been used. */
+  #budgetStartMs: number | undefined;
+  #inlineAllowance = 1;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#stopwatch = new Stopwatch(clock);
+  }
+
+  /** The lane of the principal whose request is running, or else the background lane. */
+  get current(): Lane {
+    const { account } = this.#stopwatch;
+    return account?.kind === 'client' ? this.#lane(() => account, account) : this.background;
+  }
+
+  /**
+   * What is left of this tick's allowance, from 1 down, for work that may go to another thread instead.
+   * A little of it costs less than the round trip.
+   */
+  get inlineAllowance(): number {
+    return this.#inlineAllowance;
+  }
+
+  spendInline(fraction: number): void {
+    this.#inlineAllowance -= fraction;
+    this.#openTick();
+  }
+
+  /** Returns the source of lanes for one server. `isMemoryLow` refers to its queued requests. */
+  openServer(isMemoryLow: () => boolean): OpenLane {
+    const accounts = new PrincipalAccounts(this.#clock);
+    return (connection, payer) =>
+      Object.assign(
+        this.#lane(() => accounts.of(payer()), connection),
+        {
+          start: (bytes: number, work: () => void) => {
+            const account = accounts.of(payer(), payer()?.delayMs() !== undefined);
+            return this.#submit(account, connection, work, isMemoryLow() ? bytes : undefined);
+          },
+          charge: () => this.#stopwatch.start(accounts.of(payer())),
+        },
+      );
+  }
+
+  #lane(account: () => WorkAccount, connection: object): Lane {
+    const soon = (work: () => void): void =>
+      this.#clock.soon(() => void this.#submit(account(), connection, work));
+    return {
+      mustYield: (estimatedMicros = 0) => this.#mustYield(account(), estimatedMicros),
+      yield: () => new Promise(soon),
+      soon,
+    };
+  }
+
+  /** Its work joins the queue at once, so that attempts which are already scheduled take it first. */
+  #urgentLane(account: WorkAccount): Lane {
+    const soon = (work: () => void): void => {
+      account.add(this, bindActivity(work));
+      this.#clock.soon(this.#runUrgent);
+    };
+    return { ...this.#lane(() => account, this), yield: () => new Promise(soon), soon };
+  }
+
+  #mustYield(account: WorkAccount, estimatedMicros: number): boolean {
+    this.#openTick();
+    account.enter(this.#tick);
+    account.estimatedMs += estimatedMicros / 1_000;
+    this.#preempt(account);
+    if (account === this.#producer) return !this.#hasShare(account, 0);
+    const nowMs = this.#clock.now();
+    if (this.#stopwatch.account !== account) this.#begin(account, nowMs);
+    const runningMs = this.#stopwatch.runningMs(nowMs);
+    const isTurnOver = account.kind !== 'client' && hasWork(account) && runningMs >= jobTurnMs;
+    if (account === this.#control) return isTurnOver || !this.#hasShare(account, nowMs, runningMs);
+    if (!isTurnOver && this.#mayStart(account, nowMs, runningMs)) return false;
+    if (account.pausedFor === undefined) this.#ready.add(account);
+    return true;
+  }
+
+  /** Runs work now or queues it. `urgentBytes` is its size if memory is low. */
+  #submit(
+    account: WorkAccount,
+    connection: object,
+    work: () => void,
+    urgentBytes?: number,
+  ): (() => void) | undefined {
+    const nowMs = this.#stopwatch.stop();
+    if (!this.#throttle(account)) {
+      this.#preempt(account);
+      if (this.#mayStart(account, nowMs) || this.#claimOvertime(account, urgentBytes)) {
+        this.#begin(account, nowMs);
+        work();
+        return undefined;
+      }
+      if (account.pausedFor === undefined) this.#ready.add(account);
+    }
+    this.#stopwatch.start(account, nowMs);
+    return account.add(connection, bindActivity(work));
+  }
+
+  #mayStart(account: WorkAccount, nowMs: number, runningMs = 0): boolean {
+    const isBehindOthers = this.#budgetStartMs === undefined && this.#ready.waiting.size > 0;
+    if (isBehindOthers || account.pausedFor !== undefined) return false;
+    return this.#claimTime(nowMs) && this.#hasShare(account, nowMs, runningMs);
+  }
+
+  /** Whether this tick's budget has time left. The first call in a tick starts it. */
+  #claimTime(nowMs: number): boolean {
+    this.#openTick();
+    this.#budgetStartMs ??= nowMs;
+    return nowMs - this.#budgetStartMs < limits.tickBudgetMs;
+  }
+
+  /** `runningMs` is the time of the current slice, which has not been charged yet. */
+  #hasShare(account: WorkAccount, nowMs: number, runningMs = 0): boolean {
+    if (account.pausedFor !== undefined) return false;
+    if (account.tick !== this.#tick) return true;
+    const usedMs = Math.max(account.tickMs + runningMs, account.estimatedMs);
+    if (usedMs >= shareMs[account.kind]) return false;
+    if (account.kind !== 'client' || usedMs < limits.contendedShareMs) return true;
+    return !this.#isContended(account, nowMs);
+  }
+
+  /** Only signed-in clients count as active, so neither others nor background work make a principal rest. */
+  #isContended({ payer }: WorkAccount, nowMs: number): boolean {
+    const other = this.#latest?.payer?.name === payer?.name ? this.#previous : this.#latest;
+    return other !== undefined && nowMs - other.lastActiveMs <= activeMs;
+  }
+
+  /**
+   * Whether a message may run beyond the tick's budget. Queued messages hold memory, and when that is
+   * low, a call must not be evicted because of delays that others caused. Only work that is cheap for
+   * its size keeps this up, or a client could lift the budget by filling the memory.
+   */
+  #claimOvertime(account: WorkAccount, bytes: number | undefined): boolean {
+    if (bytes === undefined) return false;
+    account.enter(this.#tick);
+    account.overtimeEndMs ??= account.tickMs + limits.tickBudgetMs;
+    if (account.tickMs >= account.overtimeEndMs) return false;
+    account.overtimeEndMs += bytes / overtimeBytesPerMs;
+    return true;
+  }
+
+  #begin(account: WorkAccount, nowMs: number): void {
+    account.enter(this.#tick);
+    if (account !== this.#producer) this.#stopwatch.start(account, nowMs);
+    if (account.payer === undefined) return;
+    if (this.#latest?.payer?.name !== account.payer.name) this.#previous = this.#latest;
+    this.#latest = account;
+  }
+
+  /** Pauses an account while its principal is over its quota. Returns whether it must wait. */
+  #throttle(account: WorkAccount): boolean {
+    if (account.pausedFor === 'quota') return true;
+    const waitMs = account.obeysQuota ? Math.min(account.payer?.delayMs() ?? 0, recheckMs) : 0;
+    if (waitMs > 0 && account.pausedFor === undefined) this.#pause(account, 'quota', waitMs);
+    return waitMs > 0;
+  }
+
+  #preempt(account: WorkAccount): void {
+    const waitMs = account.pausedFor === undefined ? this.#clock.preempt?.() : undefined;
+    if (waitMs !== undefined) this.#pause(account, 'others', waitMs);
+  }
+
+  #pause(account: WorkAccount, reason: 'quota' | 'others', waitMs: number): void {
+    account.pausedFor = reason;
+    this.#ready.delete(account);
+    this.#clock.after(waitMs, () => {
+      account.pausedFor = undefined;
+      if (reason === 'quota') account.payer?.onDelayed(waitMs);
+      if (!hasWork(account) || this.#throttle(account)) return;
+      if (account !== this.#control && account !== this.#producer) this.#ready.add(account);
+      this.#attempt(account.size);
+    });
+  }
+
+  #openTick(): void {
+    if (this.#isTickOpen) return;
+    this.#isTickOpen = true;
+    this.#clock.soon(this.#endTick);
+  }
+
+  readonly #endTick = (): void => {
+    const nowMs = this.#stopwatch.stop();
+    let waiting = this.#control.size + this.#producer.size;
+    for (const account of this.#ready.waiting) {
+      if (!this.#hasShare(account, nowMs) && this.#isContended(account, nowMs))
+        this.#pause(account, 'others', Math.min(account.tickMs / 2, limits.tickBudgetMs));
+      else if (hasWork(account)) waiting += account.size;
+      else this.#ready.delete(account);
+    }
+    this.#tick++;
+    this.#isTickOpen = false;
+    this.#budgetStartMs = undefined;
+    this.#inlineAllowance = 1;
+    if (waiting > 0) this.#attempt(waiting);
+  };
+
+  /** Runs each queued task in its own callback, so that its microtasks are charged to it too. */
+  #attempt(count: number): void {
+    for (let left = Math.min(count, maxAttemptsPerTick); left > 0; left--)
+      this.#clock.soon(this.#runNext);
+    this.#clock.soon(this.#settle);
+  }
+
+  readonly #runUrgent = (): boolean => {
+    const nowMs = this.#settle();
+    const mayRun = (account: WorkAccount) => hasWork(account) && this.#hasShare(account, nowMs);
+    const account = [this.#control, this.#producer].find(mayRun);
+    if (account === undefined) return false;
+    this.#openTick();
+    this.#begin(account, nowMs);
+    account.take()?.();
+    return true;
+  };
+
+  readonly #runNext = (): void => {
+    if (this.#runUrgent() || this.#ready.waiting.size === 0) return;
+    const nowMs = this.#clock.now();
+    if (!this.#claimTime(nowMs)) return;
+    const account = this.#ready.peek(hasWork);
+    // The tick ends with the least served party's share, or a busier one would get ahead of it.
+    if (account === undefined || !this.#hasShare(account, nowMs) || this.#throttle(account)) return;
+    this.#ready.serve(account);
+    this.#lastRun = { account, sinceMs: nowMs };
+    this.#begin(account, nowMs);
+    const task = account.take();
+    if (!hasWork(account)) this.#ready.delete(account);
+    task?.();
+  };
+
+  /** Charges the last queued task to its connection, and returns the time. */
+  readonly #settle = (): number => {
+    const nowMs = this.#stopwatch.stop();
+    this.#lastRun?.account.chargeConnection(nowMs - this.#lastRun.sinceMs);
+    this.#lastRun = undefined;
+    return nowMs;
+  };
+}
