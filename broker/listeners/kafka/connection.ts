@@ -1,6 +1,6 @@
 /**
- * One Kafka connection: decides when each request starts, and sends the responses in request order,
- * which is how clients match them.
+ * One Kafka connection: a state machine that decides when each request starts, and when the
+ * connection closes. `RequestReader` supplies the requests, and `ResponseQueue` answers them.
  *
  * Kafka serves one request per connection at a time, and clients rely on each request seeing the
  * effects of the previous one. Consecutive produce requests can still overlap, because they are
@@ -10,85 +10,72 @@
  * fast or reads too slowly is blocked by TCP instead of using memory. The same goes for a large
  * request that waits for its memory.
  */
-import { FrameReader } from '../../../proto/kafka/frame-reader.ts';
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import { Queue } from '../../../proto/model/queue.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
-import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
+import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import type { ClientLane } from '../../../proto/runtime/scheduler.ts';
 import type { ByteSocket, PortResources, SocketHandlers } from '../../../proto/runtime/socket.ts';
 import type { Throttle } from '../../api/quotas.ts';
 import { Dispatcher, type DispatcherOptions } from './dispatcher.ts';
-import type { LargeRequest, LargeRequests } from './large-requests.ts';
+import { type ReaderOptions, RequestReader } from './request-reader.ts';
+import { ResponseQueue } from './response-queue.ts';
 import type { KafkaPeer, Releasable } from './router.ts';
 import { SaslSession } from './sasl-session.ts';
 
-interface ConnectionOptions extends DispatcherOptions, PortResources {
+interface ConnectionOptions extends DispatcherOptions, PortResources, ReaderOptions {
   readonly serial: number;
-  readonly largeRequests: LargeRequests;
   /** `error` is undefined unless the broker dropped the connection because of a problem. */
   onClosed(error: HighwaterError | undefined): void;
 }
 
-/** A request that has started, and whose response has not been passed to the socket. */
-interface InFlightRequest {
+interface Request {
+  readonly frame: Buffer;
   readonly isPipelined: boolean;
-  readonly frameBytes: number;
-  readonly heldBytes: number;
-  response: Uint8Array[] | undefined;
-  /** Pooled buffers that the response refers to. */
-  borrowed: readonly Releasable[] | undefined;
 }
 
-/** The approximate memory of a queued write, which dominates when responses are small. */
-const writeOverheadBytes = 1024;
-/** A large request cannot reserve memory before this much of it has arrived. */
-const minReservingBytes = 64 * 1024;
-const resolved = Promise.resolve();
+/** Each request takes the connection from `receiving` through `waiting` and `scheduled`, and back. */
+type State =
+  /** The next request is incomplete. */
+  | { readonly kind: 'receiving' }
+  /** It waits for earlier requests, for the client to read, or for the produce quota. */
+  | { readonly kind: 'waiting'; readonly request: Request }
+  /** It has been passed to the scheduler. `drop` is set if it waits there for its turn. */
+  | { readonly kind: 'scheduled'; readonly request: Request; drop: (() => void) | undefined }
+  /** No more requests start, and the connection closes after the last response. */
+  | { readonly kind: 'ending' }
+  | { readonly kind: 'closed' };
+
+const receiving: State = { kind: 'receiving' };
 
 export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly host: string;
   readonly serial: number;
   readonly openedAtMs: number;
   readonly sasl: SaslSession;
-  readonly #lane: ClientLane;
-  readonly #socket: ByteSocket;
-  readonly #options: ConnectionOptions;
-  readonly #dispatcher: Dispatcher;
-  readonly #frames = new FrameReader();
-  readonly #inFlight = new Queue<InFlightRequest>();
   readonly #abort = new AbortController();
   readonly closed: AbortSignal = this.#abort.signal;
-  readonly #timer: DeadlineTimer;
-  /** Bytes received whose requests have not started. */
-  readonly #receivedMemory: BudgetAccount;
-  readonly #inFlightMemory: BudgetAccount;
-  readonly #responseMemory: BudgetAccount;
-  /**
-   * - `ending`: no more requests start, and the connection closes after the last response.
-   * - `disconnected`: the client has gone, but the produce requests that it sent still run. With
-   *   `acks=0`, a producer closes its connection right after writing them.
-   */
-  #state: 'open' | 'ending' | 'disconnected' | 'closed' = 'open';
-  /** The next complete request. */
-  #waiting: { readonly frame: Buffer; readonly isPipelined: boolean } | undefined;
+  readonly #socket: ByteSocket;
+  readonly #options: ConnectionOptions;
+  readonly #lane: ClientLane;
+  readonly #dispatcher: Dispatcher;
+  readonly #reader: RequestReader;
+  readonly #responses: ResponseQueue;
   /** Holds back produce requests while the client is over its quota. */
   readonly #throttle: Throttle;
-  /** The oldest request, from when it asks for a reservation until its response. */
-  #large: LargeRequest | undefined;
-  #inFlightBytes = 0;
-  #isScheduled = false;
-  #dropScheduled: (() => void) | undefined;
-  #isAdvancing = false;
-  #isSendScheduled = false;
-  /** When a request last began to arrive or completed, or a response was last written. */
+  readonly #timer: DeadlineTimer;
+  #state = receiving;
+  /**
+   * The produce requests of a client that has gone still run. With `acks=0`, a producer closes its
+   * connection right after writing them.
+   */
+  #hasClientGone = false;
+  /** When a request last began to arrive or stopped waiting, or a response was last ready or written. */
   #progressAtMs: number;
 
   constructor(socket: ByteSocket, options: ConnectionOptions) {
-    const { remote } = socket;
+    const { remote, listener } = socket;
     const { clock, requestBudget, responseBudget, slot } = options;
     this.#socket = socket;
     this.#options = options;
@@ -96,253 +83,149 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.serial = options.serial;
     this.openedAtMs = clock.now();
     this.#progressAtMs = this.openedAtMs;
-    this.#lane = options.openLane(this, () => this.sasl.payer);
-    this.#dispatcher = new Dispatcher(options, this, {
-      connection: remote,
-      listener: socket.listener,
-      lane: this.#lane,
+    const lane = options.openLane(this, () => this.sasl.payer);
+    this.#lane = lane;
+    this.#dispatcher = new Dispatcher(options, this, { connection: remote, listener, lane });
+    this.sasl = new SaslSession(options, socket, this.closed, lane);
+    const open = (budget: MemoryBudget) => budget.open(remote, slot, () => this.#evict());
+    this.#reader = new RequestReader(options, open(requestBudget), {
+      onChange: this.#onProgress,
+      onError: this.#onError,
     });
-    const evict = (): void =>
-      this.#close(
-        new HighwaterError(
-          'OVERLOADED',
-          'the memory for clients is full, and this connection used the most',
-        ),
-      );
-    this.#receivedMemory = requestBudget.open(remote, slot, evict);
-    this.#inFlightMemory = requestBudget.open(remote, slot, evict);
-    this.#responseMemory = responseBudget.open(remote, slot, evict);
-    this.sasl = new SaslSession(options, socket, this.closed, this.#lane);
-    this.#throttle = options.admission.quotas.produce.createThrottle(() => {
-      this.#progressAtMs = clock.now();
-      this.#advance();
+    const memory = { requests: open(requestBudget), responses: open(responseBudget) };
+    this.#responses = new ResponseQueue(socket, memory, {
+      onAnswered: (isClientReading) => {
+        this.#reader.releaseReservation();
+        if (isClientReading) this.#onProgress();
+        else this.#advance();
+      },
+      onWritten: this.#onProgress,
     });
+    this.#throttle = options.admission.quotas.produce.createThrottle(this.#onProgress);
     this.#timer = new DeadlineTimer(clock, () => this.#checkTimeout());
     this.#checkTimeout();
   }
 
   onBytes(chunk: Buffer): void {
-    if (this.#state !== 'open') return;
+    if (this.#state.kind === 'ending' || this.#state.kind === 'closed') return;
     if (this.#isIdle) this.#progressAtMs = this.#options.clock.now();
-    this.#frames.push(chunk);
+    this.#reader.push(chunk);
     this.#advance();
   }
 
   onClose(): void {
-    if (this.#state !== 'open') return this.#close();
-    this.#state = 'disconnected';
-    this.#responseMemory.close();
+    this.#hasClientGone = true;
+    this.#responses.disconnect();
     this.#advance();
   }
 
   releaseAfterResponse(buffers: readonly Releasable[]): void {
-    const request = this.#inFlight.at(0);
-    if (request !== undefined) request.borrowed = buffers;
+    this.#responses.releaseAfterResponse(buffers);
   }
 
   end(): void {
-    if (this.#state !== 'open') return;
-    this.#state = 'ending';
-    this.#advance();
+    if (this.#state.kind === 'closed' || this.#hasClientGone) return;
+    const isStarting = this.#state.kind === 'scheduled' && this.#state.drop === undefined;
+    this.#leaveFor({ kind: 'ending' });
+    // A request that ends its own connection is not in flight yet, and must be answered first.
+    if (!isStarting) this.#advance();
   }
 
   close(reason: string): void {
     this.#close(new HighwaterError('CANCELLED', reason));
   }
 
-  get #owesResponses(): boolean {
-    return this.#inFlight.length > 0 || this.#responseMemory.used > 0;
+  /** The complete request that has not started yet. */
+  get #next(): Request | undefined {
+    return 'request' in this.#state ? this.#state.request : undefined;
   }
 
   get #isIdle(): boolean {
-    return !this.#owesResponses && this.#waiting === undefined && this.#frames.isEmpty;
+    return this.#responses.isEmpty && this.#next === undefined && this.#reader.isEmpty;
   }
 
-  get #canStart(): boolean {
-    if (this.#waiting === undefined || this.#state === 'ending') return false;
-    if (this.#responseMemory.used > limits.maxKafkaUnreadBytes) return false;
-    if (this.#inFlight.length === 0) return true;
-    return (
-      this.#isPipelining &&
-      !this.#options.isBacklogged(this.#socket.remote) &&
-      this.#inFlight.length < limits.maxKafkaPipelinedRequests &&
-      this.#inFlightBytes < limits.maxKafkaPipelinedBytes
-    );
-  }
+  readonly #onProgress = (): void => {
+    this.#progressAtMs = this.#options.clock.now();
+    this.#advance();
+  };
 
-  get #isWithinQuota(): boolean {
-    const { principal } = this.sasl;
-    return (
-      this.#waiting?.isPipelined !== true ||
-      principal === undefined ||
-      this.#throttle.tryPass(principal)
-    );
-  }
-
-  /** Whether the next request and all those in flight are pipelined. */
-  get #isPipelining(): boolean {
-    return this.#waiting?.isPipelined === true && this.#inFlight.at(0)?.isPipelined !== false;
-  }
-
-  /** Runs after every event. Starts the requests that can start, and updates flow control. */
+  /** Runs after every event. Makes all transitions that are possible, and updates flow control. */
   #advance(): void {
-    if (this.#isAdvancing) return;
-    this.#isAdvancing = true;
-    this.#readFrame();
-    while (!this.#isScheduled && this.#canStart && this.#isWithinQuota) {
-      this.#isScheduled = true;
-      const bytes = this.#waiting?.frame.length ?? 0;
-      this.#dropScheduled = this.#lane.start(bytes, this.#onScheduled);
-      this.#readFrame();
+    try {
+      while (this.#step());
+    } catch (thrown) {
+      this.#onError(thrown);
     }
-    const { largeRequests } = this.#options;
-    if (this.#needsReservation && this.#inFlight.length === 0) this.#reserve();
-    this.#isAdvancing = false;
-    const isReserved = largeRequests.isGranted(this.#large) && this.#inFlight.length === 0;
-    const waitingBytes = isReserved ? 0 : (this.#waiting?.frame.length ?? 0);
-    this.#receivedMemory.set(this.#frames.memoryBytes + waitingBytes);
-    if (this.#state === 'ending' && !this.#owesResponses && !this.#isScheduled) this.#close();
-    if (this.#state === 'disconnected' && !this.#isPipelining) this.#close();
-    if (this.#state === 'closed') return;
-    this.#socket.setPaused(
-      this.#waiting !== undefined || this.#needsReservation || largeRequests.isWaiting(this.#large),
+    this.#reader.account(this.#next?.frame.length ?? 0, !this.#responses.hasRequests);
+    if (this.#isFinished) this.#close();
+    if (this.#state.kind !== 'closed')
+      this.#socket.setPaused(this.#next !== undefined || this.#reader.isBlocked);
+  }
+
+  /** Makes one transition. Returns false if the connection has to wait for an event. */
+  #step(): boolean {
+    const state = this.#state;
+    if (state.kind === 'receiving') return this.#receive();
+    if (state.kind !== 'waiting' || !this.#mayStart(state.request)) return false;
+    this.#schedule(state.request);
+    return true;
+  }
+
+  #receive(): boolean {
+    const { maxKafkaProduceBytes, maxKafkaUnauthenticatedBytes } = limits;
+    const frame = this.#reader.next(
+      this.sasl.hasAuthenticated ? maxKafkaProduceBytes : maxKafkaUnauthenticatedBytes,
     );
+    if (frame === undefined) return false;
+    const request = { frame, isPipelined: this.#dispatcher.isPipelined(frame) };
+    this.#state = { kind: 'waiting', request };
+    return true;
   }
 
-  /**
-   * Whether the incomplete frame must ask for a reservation before more of it is read. It starts in
-   * the shared budget while that has room, so that a sender that stalls early holds up nobody.
-   */
-  get #needsReservation(): boolean {
-    if (this.#frames.declaredBytes <= limits.maxRpcMessageBytes) return false;
-    if (this.#large !== undefined && this.#inFlight.length === 0) return false;
-    const { used, limit } = this.#options.requestBudget;
-    const allowance = used < limit / 4 ? limits.maxRpcMessageBytes / 4 : minReservingBytes;
-    return this.#frames.receivedBytes >= allowance;
+  #mayStart({ isPipelined }: Request): boolean {
+    const responses = this.#responses;
+    if (!responses.hasRoom) return false;
+    if (!isPipelined) return !responses.hasRequests;
+    if (!responses.isPipelined) return false;
+    if (responses.hasRequests && this.#options.isBacklogged(this.#socket.remote)) return false;
+    const { principal } = this.sasl;
+    return principal === undefined || this.#throttle.tryPass(principal);
   }
 
-  #reserve(): void {
-    const bytes = this.#frames.declaredBytes;
-    const isComplete = (): boolean => this.#waiting !== undefined || this.#inFlight.length > 0;
-    this.#large = {
-      principal: this.#options.slot.name,
-      bytes,
-      receivedBytes: () => (isComplete() ? bytes : this.#frames.receivedBytes),
-      onGranted: () => {
-        this.#progressAtMs = this.#options.clock.now();
-        if (!isComplete()) this.#frames.preallocate();
-        this.#advance();
-      },
-      onRevoked: () => {
-        // From here on, the shared budget or the produce path accounts for a complete request.
-        if (isComplete()) return this.#advance();
-        const message = `the client was too slow to send a request of ${bytes} bytes while others waited for memory; send smaller requests`;
-        this.#close(new HighwaterError('DEADLINE_EXCEEDED', message));
-      },
-    };
-    this.#options.largeRequests.reserve(this.#large);
-  }
-
-  #releaseReservation(): void {
-    const large = this.#large;
-    this.#large = undefined;
-    if (large !== undefined) this.#options.largeRequests.release(large);
-  }
-
-  #readFrame(): void {
-    if (this.#waiting !== undefined) return;
-    try {
-      const frame = this.#frames.next(
-        this.sasl.hasAuthenticated
-          ? limits.maxKafkaProduceBytes
-          : limits.maxKafkaUnauthenticatedBytes,
-      );
-      this.#waiting = frame && { frame, isPipelined: this.#dispatcher.isPipelined(frame) };
-    } catch (thrown) {
-      this.#onError(thrown);
-    }
-  }
-
-  readonly #onScheduled = (): void => {
-    const waiting = this.#waiting;
-    this.#waiting = undefined;
-    try {
-      if (waiting !== undefined) this.#start(waiting.frame, waiting.isPipelined);
-    } catch (thrown) {
-      this.#onError(thrown);
-    }
-    this.#isScheduled = false;
-    this.#advance();
-  };
-
-  #start(frame: Buffer, isPipelined: boolean): void {
-    const { decodedBytes, response } = this.#dispatcher.dispatch(frame);
-    // The log accounts for the bytes of a produce request.
-    const heldBytes = decodedBytes + (isPipelined ? 0 : frame.length);
-    const request = {
-      isPipelined,
-      frameBytes: frame.length,
-      heldBytes,
-      response: undefined,
-      borrowed: undefined,
-    };
-    this.#inFlight.push(request);
-    this.#inFlightBytes += frame.length;
-    this.#inFlightMemory.charge(heldBytes);
-    response.then((chunks) => this.#onResponse(request, chunks), this.#onError);
-  }
-
-  #onResponse(request: InFlightRequest, response: Uint8Array[]): void {
-    if (this.#state === 'closed') return;
-    request.response = response;
-    if (this.#responseMemory.used === 0) this.#progressAtMs = this.#options.clock.now();
-    this.#responseMemory.charge(memoryOf(response));
-    if (this.#isSendScheduled) return;
-    // Pipelined requests that complete together, as after a flush, share one write.
-    this.#isSendScheduled = this.#inFlight.length > 1;
-    if (this.#isSendScheduled) void resolved.then(this.#sendResponses);
-    else this.#sendResponses();
-  }
-
-  /** Sends the responses that no earlier request holds back. */
-  readonly #sendResponses = (): void => {
-    this.#isSendScheduled = false;
-    const borrowed = this.#inFlight.at(0)?.borrowed;
-    const chunks: Uint8Array[] = [];
-    let bytes = 0;
-    for (
-      let first = this.#inFlight.at(0);
-      first?.response !== undefined;
-      first = this.#inFlight.at(0)
-    ) {
-      this.#inFlight.shift();
-      this.#releaseReservation();
-      this.#inFlightBytes -= first.frameBytes;
-      this.#inFlightMemory.release(first.heldBytes);
-      bytes += memoryOf(first.response);
-      for (const chunk of first.response) chunks.push(chunk);
-    }
-    if (bytes > 0 && this.#state !== 'disconnected') this.#write(chunks, bytes, borrowed);
-    this.#advance();
-  };
-
-  #write(chunks: Uint8Array[], bytes: number, borrowed: readonly Releasable[] | undefined): void {
-    this.#socket.write(chunks, () => {
-      if (borrowed !== undefined) for (const buffer of borrowed) buffer.release();
-      this.#progressAtMs = this.#options.clock.now();
-      this.#responseMemory.release(bytes);
-      this.#advance();
+  #schedule(request: Request): void {
+    const state: State = { kind: 'scheduled', request, drop: undefined };
+    this.#state = state;
+    state.drop = this.#lane.start(request.frame.length, () => {
+      const wasQueued = state.drop !== undefined;
+      state.drop = undefined;
+      this.#start(request);
+      if (this.#state === state) this.#state = receiving;
+      if (wasQueued) this.#advance();
     });
+  }
+
+  #start({ frame, isPipelined }: Request): void {
+    try {
+      const { decodedBytes, response } = this.#dispatcher.dispatch(frame);
+      response.then(this.#responses.add(frame.length, decodedBytes, isPipelined), this.#onError);
+    } catch (thrown) {
+      this.#onError(thrown);
+    }
+  }
+
+  get #isFinished(): boolean {
+    if (!this.#hasClientGone) return this.#state.kind === 'ending' && this.#responses.isEmpty;
+    return this.#next?.isPipelined !== true || !this.#responses.isPipelined;
   }
 
   #timeoutAtMs(): number {
     if (!this.sasl.hasAuthenticated) return this.openedAtMs + limits.maxKafkaAuthenticationMs;
     // The client is waiting for the broker, and requests have their own deadlines.
     if (
-      this.#inFlight.length > 0 ||
-      this.#isScheduled ||
+      this.#responses.hasRequests ||
+      this.#state.kind === 'scheduled' ||
       this.#throttle.isWaiting ||
-      this.#options.largeRequests.isWaiting(this.#large)
+      this.#reader.isWaitingForMemory
     )
       return this.#options.clock.now() + limits.maxKafkaTransferMs;
     return (
@@ -356,21 +239,22 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     const nowMs = this.#options.clock.now();
     // A transfer that starts from now on has this long, so requests need not touch the timer.
     if (nowMs < atMs) this.#timer.arm(Math.min(atMs, nowMs + limits.maxKafkaTransferMs));
-    else if (!this.sasl.hasAuthenticated)
-      this.#close(
-        new HighwaterError(
-          'UNAUTHENTICATED',
-          `the client did not authenticate within ${limits.maxKafkaAuthenticationMs} ms`,
-        ),
-      );
-    else if (this.#isIdle) this.#close();
-    else
-      this.#close(
-        new HighwaterError(
-          'DEADLINE_EXCEEDED',
-          `the client took over ${limits.maxKafkaTransferMs} ms to send a request or read a response`,
-        ),
-      );
+    else this.#close(this.#timeoutError());
+  }
+
+  /** Undefined for an idle connection, whose timeout is no problem. */
+  #timeoutError(): HighwaterError | undefined {
+    if (!this.sasl.hasAuthenticated) {
+      const message = `the client did not authenticate within ${limits.maxKafkaAuthenticationMs} ms`;
+      return new HighwaterError('UNAUTHENTICATED', message);
+    }
+    const message = `the client took over ${limits.maxKafkaTransferMs} ms to send a request or read a response`;
+    return this.#isIdle ? undefined : new HighwaterError('DEADLINE_EXCEEDED', message);
+  }
+
+  #evict(): void {
+    const message = 'the memory for clients is full, and this connection used the most';
+    this.#close(new HighwaterError('OVERLOADED', message));
   }
 
   readonly #onError = (thrown: unknown): void => {
@@ -378,26 +262,22 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#close(HighwaterError.from(thrown));
   };
 
+  /** Drops the request that has not started. */
+  #leaveFor(state: State): void {
+    if (this.#state.kind === 'scheduled') this.#state.drop?.();
+    this.#state = state;
+  }
+
   /** Also drops all buffers, because pending writes can keep this object alive for minutes. */
   #close(error?: HighwaterError): void {
-    if (this.#state === 'closed') return;
-    this.#state = 'closed';
-    this.#waiting = undefined;
-    this.#dropScheduled?.();
-    this.#frames.clear();
-    this.#inFlight.clear();
-    this.#releaseReservation();
-    this.#receivedMemory.close();
-    this.#inFlightMemory.close();
-    this.#responseMemory.close();
+    if (this.#state.kind === 'closed') return;
+    this.#leaveFor({ kind: 'closed' });
+    this.#responses.close();
+    this.#reader.close();
     this.#timer.cancel();
     this.#throttle.close();
     this.#socket.close();
     this.#abort.abort(new HighwaterError('CONNECTION_LOST', 'the connection was closed'));
     this.#options.onClosed(error);
   }
-}
-
-function memoryOf(response: readonly Uint8Array[]): number {
-  return response.length === 0 ? 0 : writeOverheadBytes + totalLength(response);
 }
