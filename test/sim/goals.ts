@@ -3,6 +3,7 @@
  * them. A goal is a product log event, optionally followed by its reason, or a `World.reach` label.
  */
 export const clusterGoals: readonly string[] = [
+  'work was preempted',
   // Acknowledgement levels, deduplicated retries and unknown outcomes.
   'ack all',
   'ack leader',
@@ -114,6 +115,7 @@ export const kafkaGroupGoals: readonly string[] = [
 ];
 
 export const quorumGoals: readonly string[] = [
+  'work was preempted',
   'elected',
   'quorum-campaign transfer',
   'quorum-stepped-down majority-unreachable',

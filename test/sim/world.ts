@@ -38,6 +38,13 @@ export class Violation extends Error {
   }
 }
 
+let onPreempted: (() => void) | undefined;
+
+/** Calls `listener` from within each preemption of every world. */
+export function observePreemptions(listener: (() => void) | undefined): void {
+  onPreempted = listener;
+}
+
 export class World {
   readonly seed: number;
   readonly time: VirtualTime;
@@ -48,6 +55,7 @@ export class World {
   readonly reached = new Map<string, number>();
   readonly #checkers: Checker[] = [];
   #failure: Violation | undefined;
+  #preemptsOneIn = 0;
 
   /** Worlds that share their time can run side by side. */
   constructor(seed: number, time = new VirtualTime()) {
@@ -63,6 +71,24 @@ export class World {
 
   watch(...checkers: readonly Checker[]): void {
     this.#checkers.push(...checkers);
+  }
+
+  /** From now on, the seed decides where the processes that start have to yield. */
+  enablePreemption(oneIn = choose(this.random.fork('preemption'), [0, 200, 20, 4])): void {
+    this.#preemptsOneIn = oneIn;
+  }
+
+  /** Returns a process's `Clock.preempt`. A rare long wait lets a whole round trip pass. */
+  preemptionOf(process: string): (() => number | undefined) | undefined {
+    const oneIn = this.#preemptsOneIn;
+    if (oneIn === 0) return undefined;
+    const random = this.random.fork(`preemption of ${process}`);
+    return () => {
+      if (random.below(oneIn) > 0) return undefined;
+      this.reach('work was preempted');
+      onPreempted?.();
+      return random.below(random.below(50) === 0 ? 20_000 : 1_000) / 1_000;
+    };
   }
 
   /** Increments a coverage counter. */

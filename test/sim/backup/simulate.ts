@@ -44,6 +44,7 @@ const resumeMs = 30_000;
 
 export async function simulateDisaster(seed: number): Promise<RunResult> {
   const world = new World(seed);
+  world.enablePreemption();
   const swarm = drawSwarm(world.random.fork('swarm'));
   world.note(JSON.stringify(swarm));
   const cluster = new SimCluster(world, swarm);

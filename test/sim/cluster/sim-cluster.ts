@@ -125,7 +125,10 @@ export class SimCluster {
     skew?: VirtualClockOptions,
   ): ClientRuntime & { readonly clock: VirtualClock } {
     const random: NodeRuntime['random'] = this.world.random.fork(name);
-    const clock = this.world.time.clockFor(name, skew);
+    const clock = this.world.time.clockFor(name, {
+      ...skew,
+      preempt: this.world.preemptionOf(name),
+    });
     this.#clientClocks.set(name, clock);
     return { clock, random, connector: this.rpc.host(name, clock).connector };
   }

@@ -137,6 +137,7 @@ export class SimNode {
       originMs: random.below(1_000_000),
       rate: this.#options.clockRate,
       wallSkewMs: this.#options.wallSkewMs,
+      preempt: this.#world.preemptionOf(name),
     });
     this.#clock = clock;
     const runtime = { ...this.#runtime(clock, random), logRandom: random.fork('logs') };

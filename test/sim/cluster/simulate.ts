@@ -42,6 +42,7 @@ export async function simulateCluster(
 ): Promise<RunResult> {
   const { reduction = nothingLeftOut } = options;
   const world = new World(seed);
+  world.enablePreemption();
   const swarm = reduceSwarm(drawWithVariants(world, options.variants ?? []), reduction);
   world.note(JSON.stringify(swarm));
   const cluster = new SimCluster(world, swarm);

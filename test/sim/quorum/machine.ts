@@ -74,7 +74,10 @@ export class Machine {
     world.note(`start ${this.nodeId}`);
     world.network.bringBack(this.nodeId);
     const random = world.random.fork(name);
-    const clock = world.time.clockFor(name, { originMs: random.below(1_000_000) });
+    const clock = world.time.clockFor(name, {
+      originMs: random.below(1_000_000),
+      preempt: world.preemptionOf(name),
+    });
     this.#clock = clock;
     const host = this.#host(clock, random, start);
     clock.soon(() => {

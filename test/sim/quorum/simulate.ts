@@ -43,6 +43,7 @@ const linkTimings = {
 
 export async function simulateQuorum(seed: number): Promise<SimulationResult> {
   const world = new World(seed);
+  world.enablePreemption();
   const swarm = drawQuorumSwarm(world.random.fork('swarm'));
   world.note(JSON.stringify(swarm));
   const members = createMembers(world, swarm);
