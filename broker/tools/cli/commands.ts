@@ -3,6 +3,17 @@
 import type { LazyCommand } from '../../../client/cli/command-line.ts';
 import { compileEagerly } from '../../main/v8-tuning.ts';
 
+/** Gives the name and summary of each command that a module exports. */
+function commandsIn<Key extends string>(
+  load: () => Promise<Record<NoInfer<Key>, Awaited<ReturnType<LazyCommand['load']>>>>,
+  table: Record<Key, readonly [name: string, summary: string]>,
+): LazyCommand[] {
+  return (Object.keys(table) as Key[]).map((key) => {
+    const [name, summary] = table[key];
+    return { name, summary, load: async () => (await load())[key] };
+  });
+}
+
 export const commands: readonly LazyCommand[] = [
   {
     name: 'dev',
@@ -13,436 +24,256 @@ export const commands: readonly LazyCommand[] = [
       return createDevCommand(new LessonRunner());
     },
   },
-  {
-    name: 'demo',
-    summary: 'Run a lesson that demonstrates replication under failures.',
-    load: async () => (await import('../demo/demo-command.ts')).demoCommand,
-  },
-  {
-    name: 'bench',
-    summary: 'Measure the throughput and latency of each acks level.',
-    load: async () => (await import('../bench/bench-command.ts')).benchCommand,
-  },
-  {
-    name: 'bench compare',
-    summary: 'Show two saved results of "bench --json" together.',
-    load: async () => (await import('../bench/compare-command.ts')).benchCompareCommand,
-  },
+  ...commandsIn(() => import('../demo/demo-command.ts'), {
+    demoCommand: ['demo', 'Run a lesson that demonstrates replication under failures.'],
+  }),
+  ...commandsIn(() => import('../bench/bench-command.ts'), {
+    benchCommand: ['bench', 'Measure the throughput and latency of each acks level.'],
+  }),
+  ...commandsIn(() => import('../bench/compare-command.ts'), {
+    benchCompareCommand: ['bench compare', 'Show two saved results of "bench --json" together.'],
+  }),
   {
     name: 'server',
     summary: 'Run one node of a cluster.',
     load: async () => (await compileEagerly(() => import('./server-command.ts'))).serverCommand,
   },
-  {
-    name: 'topic create',
-    summary: 'Create a topic.',
-    load: async () => (await import('../../../client/cli/commands/topic.ts')).topicCreateCommand,
-  },
-  {
-    name: 'topic list',
-    summary: 'List the topics.',
-    load: async () => (await import('../../../client/cli/commands/topic.ts')).topicListCommand,
-  },
-  {
-    name: 'topic describe',
-    summary: 'Show the partitions and settings of a topic.',
-    load: async () => (await import('../../../client/cli/commands/topic.ts')).topicDescribeCommand,
-  },
-  {
-    name: 'topic alter',
-    summary: 'Change the settings, partition count or replication factor of a topic.',
-    load: async () => (await import('../../../client/cli/commands/topic.ts')).topicAlterCommand,
-  },
-  {
-    name: 'topic defaults',
-    summary: 'Show or change the cluster-wide defaults for topics.',
-    load: async () => (await import('../../../client/cli/commands/topic.ts')).topicDefaultsCommand,
-  },
-  {
-    name: 'topic delete',
-    summary: 'Delete a topic, or the old records of one partition.',
-    load: async () => (await import('../../../client/cli/commands/topic.ts')).topicDeleteCommand,
-  },
-  {
-    name: 'topic restore',
-    summary: 'Rebuild a topic, with its groups and queues, from a bucket.',
-    load: async () => (await import('./restore-commands.ts')).topicRestoreCommand,
-  },
-  {
-    name: 'produce',
-    summary: 'Write the lines of standard input as records.',
-    load: async () => (await import('../../../client/cli/commands/produce.ts')).produceCommand,
-  },
-  {
-    name: 'consume',
-    summary: 'Print the records of a topic.',
-    load: async () => (await import('../../../client/cli/commands/consume.ts')).consumeCommand,
-  },
-  {
-    name: 'group list',
-    summary: 'List the consumer groups.',
-    load: async () => (await import('../../../client/cli/commands/group.ts')).groupListCommand,
-  },
-  {
-    name: 'group describe',
-    summary: 'Show the members, offsets and lag of a group.',
-    load: async () => (await import('../../../client/cli/commands/group.ts')).groupDescribeCommand,
-  },
-  {
-    name: 'group config',
-    summary: "Show or change the settings of a group's KIP-848 members.",
-    load: async () => (await import('../../../client/cli/commands/group.ts')).groupConfigCommand,
-  },
-  {
-    name: 'group reset',
-    summary: 'Reset the committed offsets of an empty group.',
-    load: async () => (await import('../../../client/cli/commands/group.ts')).groupResetCommand,
-  },
-  {
-    name: 'group delete',
-    summary: 'Delete an empty group and its committed offsets.',
-    load: async () => (await import('../../../client/cli/commands/group.ts')).groupDeleteCommand,
-  },
-  {
-    name: 'acl grant',
-    summary: 'Allow a user to perform operations on a resource.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).aclGrantCommand,
-  },
-  {
-    name: 'acl deny',
-    summary: 'Forbid operations, whatever other ACLs allow.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).aclDenyCommand,
-  },
-  {
-    name: 'acl revoke',
-    summary: 'Remove a grant or a denial.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).aclRevokeCommand,
-  },
-  {
-    name: 'acl list',
-    summary: 'List the ACLs.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).aclListCommand,
-  },
-  {
-    name: 'user set',
-    summary: 'Create a user or change its password, read from standard input.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).userSetCommand,
-  },
-  {
-    name: 'user list',
-    summary: 'List the users.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).userListCommand,
-  },
-  {
-    name: 'user delete',
-    summary: 'Delete a user.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).userDeleteCommand,
-  },
-  {
-    name: 'quota set',
-    summary: 'Limit the traffic, connections or state of a user.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).quotaSetCommand,
-  },
-  {
-    name: 'quota list',
-    summary: 'List the quotas.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).quotaListCommand,
-  },
-  {
-    name: 'quota usage',
-    summary: 'Show how much of its limits each user takes.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).quotaUsageCommand,
-  },
-  {
-    name: 'quota capacity',
-    summary: 'Show or change how much state the cluster holds.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).quotaCapacityCommand,
-  },
-  {
-    name: 'quota delete',
-    summary: 'Remove all limits of a user.',
-    load: async () => (await import('../../../client/cli/commands/access.ts')).quotaDeleteCommand,
-  },
-  {
-    name: 'queue create',
-    summary: 'Create a job queue on existing topics.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueCreateCommand,
-  },
-  {
-    name: 'queue list',
-    summary: 'List queues with their ready, in-flight, delayed and dead jobs.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueListCommand,
-  },
-  {
-    name: 'queue describe',
-    summary: 'Show the partitions, workers or settings of a queue.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueDescribeCommand,
-  },
-  {
-    name: 'queue alter',
-    summary: 'Change the settings of a queue.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueAlterCommand,
-  },
-  {
-    name: 'queue pause',
-    summary: 'Stop delivering the jobs of a queue.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queuePauseCommand,
-  },
-  {
-    name: 'queue resume',
-    summary: 'Let a paused queue deliver jobs again.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueResumeCommand,
-  },
-  {
-    name: 'queue jobs',
-    summary: 'List the running, delayed or dead jobs of a queue.',
-    load: async () => (await import('../../../client/cli/commands/jobs.ts')).queueJobsCommand,
-  },
-  {
-    name: 'queue retry',
-    summary: 'Run one delayed or dead job now.',
-    load: async () => (await import('../../../client/cli/commands/jobs.ts')).queueRetryCommand,
-  },
-  {
-    name: 'queue cancel',
-    summary: 'Discard one waiting, running or dead job.',
-    load: async () => (await import('../../../client/cli/commands/jobs.ts')).queueCancelCommand,
-  },
-  {
-    name: 'queue redrive',
-    summary: 'Send dead letters back to their queue.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueRedriveCommand,
-  },
-  {
-    name: 'queue reset',
-    summary: 'Restart a queue at another position, to replay or discard jobs.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueResetCommand,
-  },
-  {
-    name: 'queue delete',
-    summary: 'Delete a queue, but not its topics.',
-    load: async () => (await import('../../../client/cli/commands/queue.ts')).queueDeleteCommand,
-  },
-  {
-    name: 'transaction list',
-    summary: 'List transactional IDs and the state of their transactions.',
-    load: async () =>
-      (await import('../../../client/cli/commands/transaction.ts')).transactionListCommand,
-  },
-  {
-    name: 'transaction describe',
-    summary: 'Show the partitions and groups of a transaction.',
-    load: async () =>
-      (await import('../../../client/cli/commands/transaction.ts')).transactionDescribeCommand,
-  },
-  {
-    name: 'transaction abort',
-    summary: 'Abort an open transaction without waiting for its timeout.',
-    load: async () =>
-      (await import('../../../client/cli/commands/transaction.ts')).transactionAbortCommand,
-  },
-  {
-    name: 'lock list',
-    summary: 'List the locks that have a holder or waiters.',
-    load: async () => (await import('../../../client/cli/commands/lock.ts')).lockListCommand,
-  },
-  {
-    name: 'lock describe',
-    summary: 'Show the holder of a lock and its queue.',
-    load: async () => (await import('../../../client/cli/commands/lock.ts')).lockDescribeCommand,
-  },
-  {
-    name: 'lock release',
-    summary: 'Take a lock from its holder and pass it to the next waiter.',
-    load: async () => (await import('../../../client/cli/commands/lock.ts')).lockReleaseCommand,
-  },
-  {
-    name: 'lock run',
-    summary: 'Run a command only while holding a lock.',
-    load: async () => (await import('../../../client/cli/commands/lock.ts')).lockRunCommand,
-  },
-  {
-    name: 'cluster describe',
-    summary: 'Show the brokers, the voters and the health of all partitions.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster.ts')).clusterDescribeCommand,
-  },
-  {
-    name: 'cluster health',
-    summary:
+  ...commandsIn(() => import('../../../client/cli/commands/topic.ts'), {
+    topicCreateCommand: ['topic create', 'Create a topic.'],
+    topicListCommand: ['topic list', 'List the topics.'],
+    topicDescribeCommand: ['topic describe', 'Show the partitions and settings of a topic.'],
+    topicAlterCommand: [
+      'topic alter',
+      'Change the settings, partition count or replication factor of a topic.',
+    ],
+    topicDefaultsCommand: [
+      'topic defaults',
+      'Show or change the cluster-wide defaults for topics.',
+    ],
+    topicDeleteCommand: ['topic delete', 'Delete a topic, or the old records of one partition.'],
+  }),
+  ...commandsIn(() => import('./restore-commands.ts'), {
+    topicRestoreCommand: [
+      'topic restore',
+      'Rebuild a topic, with its groups and queues, from a bucket.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/produce.ts'), {
+    produceCommand: ['produce', 'Write the lines of standard input as records.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/consume.ts'), {
+    consumeCommand: ['consume', 'Print the records of a topic.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/group.ts'), {
+    groupListCommand: ['group list', 'List the consumer groups.'],
+    groupDescribeCommand: ['group describe', 'Show the members, offsets and lag of a group.'],
+    groupConfigCommand: [
+      'group config',
+      "Show or change the settings of a group's KIP-848 members.",
+    ],
+    groupResetCommand: ['group reset', 'Reset the committed offsets of an empty group.'],
+    groupDeleteCommand: ['group delete', 'Delete an empty group and its committed offsets.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/access.ts'), {
+    aclGrantCommand: ['acl grant', 'Allow a user to perform operations on a resource.'],
+    aclDenyCommand: ['acl deny', 'Forbid operations, whatever other ACLs allow.'],
+    aclRevokeCommand: ['acl revoke', 'Remove a grant or a denial.'],
+    aclListCommand: ['acl list', 'List the ACLs.'],
+    userSetCommand: ['user set', 'Create a user or change its password, read from standard input.'],
+    userListCommand: ['user list', 'List the users.'],
+    userDeleteCommand: ['user delete', 'Delete a user.'],
+    quotaSetCommand: ['quota set', 'Limit the traffic, connections or state of a user.'],
+    quotaListCommand: ['quota list', 'List the quotas.'],
+    quotaUsageCommand: ['quota usage', 'Show how much of its limits each user takes.'],
+    quotaCapacityCommand: ['quota capacity', 'Show or change how much state the cluster holds.'],
+    quotaDeleteCommand: ['quota delete', 'Remove all limits of a user.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/queue.ts'), {
+    queueCreateCommand: ['queue create', 'Create a job queue on existing topics.'],
+    queueListCommand: [
+      'queue list',
+      'List queues with their ready, in-flight, delayed and dead jobs.',
+    ],
+    queueDescribeCommand: [
+      'queue describe',
+      'Show the partitions, workers or settings of a queue.',
+    ],
+    queueAlterCommand: ['queue alter', 'Change the settings of a queue.'],
+    queuePauseCommand: ['queue pause', 'Stop delivering the jobs of a queue.'],
+    queueResumeCommand: ['queue resume', 'Let a paused queue deliver jobs again.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/jobs.ts'), {
+    queueJobsCommand: ['queue jobs', 'List the running, delayed or dead jobs of a queue.'],
+    queueRetryCommand: ['queue retry', 'Run one delayed or dead job now.'],
+    queueCancelCommand: ['queue cancel', 'Discard one waiting, running or dead job.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/queue.ts'), {
+    queueRedriveCommand: ['queue redrive', 'Send dead letters back to their queue.'],
+    queueResetCommand: [
+      'queue reset',
+      'Restart a queue at another position, to replay or discard jobs.',
+    ],
+    queueDeleteCommand: ['queue delete', 'Delete a queue, but not its topics.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/transaction.ts'), {
+    transactionListCommand: [
+      'transaction list',
+      'List transactional IDs and the state of their transactions.',
+    ],
+    transactionDescribeCommand: [
+      'transaction describe',
+      'Show the partitions and groups of a transaction.',
+    ],
+    transactionAbortCommand: [
+      'transaction abort',
+      'Abort an open transaction without waiting for its timeout.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/lock.ts'), {
+    lockListCommand: ['lock list', 'List the locks that have a holder or waiters.'],
+    lockDescribeCommand: ['lock describe', 'Show the holder of a lock and its queue.'],
+    lockReleaseCommand: [
+      'lock release',
+      'Take a lock from its holder and pass it to the next waiter.',
+    ],
+    lockRunCommand: ['lock run', 'Run a command only while holding a lock.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster.ts'), {
+    clusterDescribeCommand: [
+      'cluster describe',
+      'Show the brokers, the voters and the health of all partitions.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-health.ts'), {
+    clusterHealthCommand: [
+      'cluster health',
       'Check the cluster. Exits 0 if healthy, 3 if unknown, 4 if it needs attention, 5 if unavailable.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-health.ts')).clusterHealthCommand,
-  },
-  {
-    name: 'cluster events',
-    summary: 'Show cluster events, such as elections and ISR changes.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster.ts')).clusterEventsCommand,
-  },
-  {
-    name: 'cluster diagnose',
-    summary: 'Write an archive of the health, settings, events and metrics of every node.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-diagnose.ts')).clusterDiagnoseCommand,
-  },
-  {
-    name: 'cluster log-level',
-    summary: 'Show or change the log level of running nodes.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-log-level.ts')).clusterLogLevelCommand,
-  },
-  {
-    name: 'cluster repair-coordinator',
-    summary: 'List or discard the records that keep a coordinator from loading.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-repair-coordinator.ts'))
-        .clusterRepairCoordinatorCommand,
-  },
-  {
-    name: 'cluster drain',
-    summary: 'Transfer partition leadership away from a broker before stopping it.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-drain.ts')).clusterDrainCommand,
-  },
-  {
-    name: 'cluster remove',
-    summary: 'Reassign all replicas away from a broker and unregister it.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-remove.ts')).clusterRemoveCommand,
-  },
-  {
-    name: 'cluster replace',
-    summary: 'Put a node with an empty data directory in the place of a dead one.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-replace.ts')).clusterReplaceCommand,
-  },
-  {
-    name: 'cluster elect',
-    summary: 'Elect a new leader for one partition, or for all offline partitions.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-elect.ts')).clusterElectCommand,
-  },
-  {
-    name: 'cluster reassign',
-    summary: 'Reassign the replicas of a partition to other brokers.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster.ts')).clusterReassignCommand,
-  },
-  {
-    name: 'cluster spread',
-    summary: 'Balance replicas across brokers, for example after adding one.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-spread.ts')).clusterSpreadCommand,
-  },
-  {
-    name: 'cluster voters',
-    summary: 'List, add or remove controller voters, or transfer quorum leadership.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster-voters.ts')).clusterVotersCommand,
-  },
-  {
-    name: 'cluster recover',
-    summary: 'Rebuild the quorum from one stopped controller after losing a majority.',
-    load: async () => (await import('./recover-command.ts')).clusterRecoverCommand,
-  },
-  {
-    name: 'cluster restore',
-    summary: 'Rebuild topics, groups, queues, users and ACLs from a bucket.',
-    load: async () => (await import('./restore-commands.ts')).clusterRestoreCommand,
-  },
-  {
-    name: 'cluster features',
-    summary: 'Show or upgrade the feature level.',
-    load: async () =>
-      (await import('../../../client/cli/commands/cluster.ts')).clusterFeaturesCommand,
-  },
-  {
-    name: 'log dump',
-    summary: 'Print the batches or records of one log of a stopped node.',
-    load: async () => (await import('./log-commands.ts')).logDumpCommand,
-  },
-  {
-    name: 'log verify',
-    summary: 'Check the logs of a stopped node for corruption.',
-    load: async () => (await import('./log-commands.ts')).logVerifyCommand,
-  },
-  {
-    name: 'backup list',
-    summary: 'List the recovery points.',
-    load: async () => (await import('./backup-commands.ts')).backupListCommand,
-  },
-  {
-    name: 'backup now',
-    summary: 'Wait until everything acknowledged so far can be restored.',
-    load: async () => (await import('./backup-commands.ts')).backupNowCommand,
-  },
-  {
-    name: 'backup hold',
-    summary: 'Keep a recovery point regardless of its age.',
-    load: async () => (await import('./backup-commands.ts')).backupHoldCommand,
-  },
-  {
-    name: 'backup release',
-    summary: 'Let a held recovery point expire.',
-    load: async () => (await import('./backup-commands.ts')).backupReleaseCommand,
-  },
-  {
-    name: 'backup take-over',
-    summary: 'Make this cluster the owner of its bucket, without a restore.',
-    load: async () => (await import('./backup-commands.ts')).backupTakeOverCommand,
-  },
-  {
-    name: 'mirror check',
-    summary: 'List what would and would not carry over from another cluster.',
-    load: async () => (await import('../mirror/check-command.ts')).mirrorCheckCommand,
-  },
-  {
-    name: 'mirror run',
-    summary: 'Copy topics and group offsets from Kafka or Highwater, keeping every offset.',
-    load: async () => (await import('../mirror/run-command.ts')).mirrorRunCommand,
-  },
-  {
-    name: 'mirror status',
-    summary: 'Show how far each mirrored partition is behind its source.',
-    load: async () => (await import('../mirror/switch-commands.ts')).mirrorStatusCommand,
-  },
-  {
-    name: 'mirror verify',
-    summary: 'Compare every mirrored record with its source.',
-    load: async () => (await import('../mirror/switch-commands.ts')).mirrorVerifyCommand,
-  },
-  {
-    name: 'mirror promote',
-    summary: 'Turn mirrors into ordinary topics, once the source is quiet.',
-    load: async () => (await import('../mirror/switch-commands.ts')).mirrorPromoteCommand,
-  },
-  {
-    name: 'storage verify',
-    summary: 'Check that a recovery point can be restored.',
-    load: async () => (await import('./backup-commands.ts')).storageVerifyCommand,
-  },
-  {
-    name: 'profile set',
-    summary: 'Save the connection settings of a cluster under a name.',
-    load: async () => (await import('../../../client/cli/commands/profile.ts')).profileSetCommand,
-  },
-  {
-    name: 'profile use',
-    summary: 'Choose the profile that commands use by default.',
-    load: async () => (await import('../../../client/cli/commands/profile.ts')).profileUseCommand,
-  },
-  {
-    name: 'profile list',
-    summary: 'List the connection profiles.',
-    load: async () => (await import('../../../client/cli/commands/profile.ts')).profileListCommand,
-  },
-  {
-    name: 'profile delete',
-    summary: 'Delete a connection profile.',
-    load: async () =>
-      (await import('../../../client/cli/commands/profile.ts')).profileDeleteCommand,
-  },
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster.ts'), {
+    clusterEventsCommand: [
+      'cluster events',
+      'Show cluster events, such as elections and ISR changes.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-diagnose.ts'), {
+    clusterDiagnoseCommand: [
+      'cluster diagnose',
+      'Write an archive of the health, settings, events and metrics of every node.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-log-level.ts'), {
+    clusterLogLevelCommand: ['cluster log-level', 'Show or change the log level of running nodes.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-repair-coordinator.ts'), {
+    clusterRepairCoordinatorCommand: [
+      'cluster repair-coordinator',
+      'List or discard the records that keep a coordinator from loading.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-drain.ts'), {
+    clusterDrainCommand: [
+      'cluster drain',
+      'Transfer partition leadership away from a broker before stopping it.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-remove.ts'), {
+    clusterRemoveCommand: [
+      'cluster remove',
+      'Reassign all replicas away from a broker and unregister it.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-replace.ts'), {
+    clusterReplaceCommand: [
+      'cluster replace',
+      'Put a node with an empty data directory in the place of a dead one.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-elect.ts'), {
+    clusterElectCommand: [
+      'cluster elect',
+      'Elect a new leader for one partition, or for all offline partitions.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster.ts'), {
+    clusterReassignCommand: [
+      'cluster reassign',
+      'Reassign the replicas of a partition to other brokers.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-spread.ts'), {
+    clusterSpreadCommand: [
+      'cluster spread',
+      'Balance replicas across brokers, for example after adding one.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster-voters.ts'), {
+    clusterVotersCommand: [
+      'cluster voters',
+      'List, add or remove controller voters, or transfer quorum leadership.',
+    ],
+  }),
+  ...commandsIn(() => import('./recover-command.ts'), {
+    clusterRecoverCommand: [
+      'cluster recover',
+      'Rebuild the quorum from one stopped controller after losing a majority.',
+    ],
+  }),
+  ...commandsIn(() => import('./restore-commands.ts'), {
+    clusterRestoreCommand: [
+      'cluster restore',
+      'Rebuild topics, groups, queues, users and ACLs from a bucket.',
+    ],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/cluster.ts'), {
+    clusterFeaturesCommand: ['cluster features', 'Show or upgrade the feature level.'],
+  }),
+  ...commandsIn(() => import('./log-commands.ts'), {
+    logDumpCommand: ['log dump', 'Print the batches or records of one log of a stopped node.'],
+    logVerifyCommand: ['log verify', 'Check the logs of a stopped node for corruption.'],
+  }),
+  ...commandsIn(() => import('./backup-commands.ts'), {
+    backupListCommand: ['backup list', 'List the recovery points.'],
+    backupNowCommand: ['backup now', 'Wait until everything acknowledged so far can be restored.'],
+    backupHoldCommand: ['backup hold', 'Keep a recovery point regardless of its age.'],
+    backupReleaseCommand: ['backup release', 'Let a held recovery point expire.'],
+    backupTakeOverCommand: [
+      'backup take-over',
+      'Make this cluster the owner of its bucket, without a restore.',
+    ],
+  }),
+  ...commandsIn(() => import('../mirror/check-command.ts'), {
+    mirrorCheckCommand: [
+      'mirror check',
+      'List what would and would not carry over from another cluster.',
+    ],
+  }),
+  ...commandsIn(() => import('../mirror/run-command.ts'), {
+    mirrorRunCommand: [
+      'mirror run',
+      'Copy topics and group offsets from Kafka or Highwater, keeping every offset.',
+    ],
+  }),
+  ...commandsIn(() => import('../mirror/switch-commands.ts'), {
+    mirrorStatusCommand: [
+      'mirror status',
+      'Show how far each mirrored partition is behind its source.',
+    ],
+    mirrorVerifyCommand: ['mirror verify', 'Compare every mirrored record with its source.'],
+    mirrorPromoteCommand: [
+      'mirror promote',
+      'Turn mirrors into ordinary topics, once the source is quiet.',
+    ],
+  }),
+  ...commandsIn(() => import('./backup-commands.ts'), {
+    storageVerifyCommand: ['storage verify', 'Check that a recovery point can be restored.'],
+  }),
+  ...commandsIn(() => import('../../../client/cli/commands/profile.ts'), {
+    profileSetCommand: ['profile set', 'Save the connection settings of a cluster under a name.'],
+    profileUseCommand: ['profile use', 'Choose the profile that commands use by default.'],
+    profileListCommand: ['profile list', 'List the connection profiles.'],
+    profileDeleteCommand: ['profile delete', 'Delete a connection profile.'],
+  }),
   {
     name: 'completion',
     summary: 'Print a shell completion script.',
