@@ -8,6 +8,7 @@ import { parseShare, takeShare } from './shares.ts';
 
 /** Node never unloads a module, and the bundles of all mutants do not fit in one heap. */
 const batchSize = 10;
+const seedsAfterStaleOne = 100;
 
 const usage = `Patches one bug at a time into the product and checks that a test harness detects it.
 
@@ -91,11 +92,17 @@ async function runBatch(selected: typeof mutants): Promise<void> {
   if (failures > 0) process.exitCode = 1;
 }
 
-/** Returns true if the mutant has recorded seeds and each of them still kills it. */
+/**
+ * Returns true if each recorded harness still kills the mutant. Any change to the product can alter what
+ * a seed does, so a harness whose recorded seed fails to gets a short search.
+ */
 async function replay(mutant: string): Promise<boolean> {
   const { valid, stale } = await checkRecordedSeeds(mutant);
-  const isKilled = valid.size > 0 && stale.length === 0;
-  if (!isKilled) console.log(`  To find a seed, run: npm run mutants -- --search ${mutant}`);
+  let isKilled = valid.size + stale.length > 0;
+  for (const harness of stale)
+    isKilled &&= (await findSeed(mutant, harness, seedsAfterStaleOne)) !== undefined;
+  if (stale.length > 0 || !isKilled)
+    console.log(`  To record a seed, run: npm run mutants -- --search ${mutant}`);
   return isKilled;
 }
 
@@ -131,9 +138,13 @@ async function checkRecordedSeeds(
   return { valid, stale };
 }
 
-async function findSeed(mutant: string, harness: Harness): Promise<number | undefined> {
+async function findSeed(
+  mutant: string,
+  harness: Harness,
+  count = Number(values.seeds),
+): Promise<number | undefined> {
   const first = Number(values.from);
-  const last = Math.min(first + Number(values.seeds) - 1, harness.lastSeed ?? Infinity);
+  const last = Math.min(first + count - 1, harness.lastSeed ?? Infinity);
   for (let seed = first; seed <= last; seed++) {
     const verdict = await tryKill(mutant, harness, seed);
     if (verdict.kind !== 'survived') printVerdict(mutant, harness, seed, verdict);
