@@ -143,7 +143,9 @@ export class GroupCoordinator extends Coordinator<Groups, GroupRecord> {
   readonly #topicChanges: TopicChange[] = [];
   readonly #runPendingRebalances = this.job('group-rebalance', () => this.#rebalancePending());
   readonly #runExpiries = this.job('member-expiry', () => this.#expireMembers());
-  readonly #runClassicTimers = this.job('member-expiry', () => this.#classicGroups.expirePhases());
+  readonly #runClassicTimers = this.job('classic-rebalance', () =>
+    this.#classicGroups.expirePhases(),
+  );
   /** The versions of polling members whose assignment has been sent. */
   readonly #delivered = new WeakSet<Member>();
 
