@@ -70,7 +70,12 @@ export function failureDetailBytes(failure: Failure | undefined): number {
 }
 
 /** The usual cost of one partition, offset or other item of a request. */
-export const itemMicros = 10;
+export const itemMicros = 12.5;
+/**
+ * A request with up to this many items never yields between them. So its checks still hold when it takes
+ * effect, and an item that stalls does not keep the others from starting.
+ */
+export const itemsPerStep = 2_000;
 
 /**
  * Waits for the client's next turn on the event loop, and throws if the request has ended by then.
@@ -81,20 +86,18 @@ export async function nextTurn(context: RequestContext): Promise<void> {
   context.signal.throwIfAborted();
 }
 
-/** Serves the items of a request concurrently, a slice at a time. The first slice starts synchronously. */
+/** Serves the items of a request concurrently, `itemsPerStep` at a time. The first step starts synchronously. */
 export async function serveItems<Item, Result>(
   context: RequestContext,
   items: readonly Item[],
   serve: (item: Item) => Result | Promise<Result>,
 ): Promise<Result[]> {
-  let results: Result[] = [];
-  const started: (Result | Promise<Result>)[] = [];
-  for (const item of items) {
-    if (started.length > 0 && context.lane.mustYield(itemMicros)) {
-      results = results.concat(await Promise.all(started.splice(0)));
+  const results: Result[] = [];
+  while (results.length < items.length) {
+    if (results.length > 0 && context.lane.mustYield(itemsPerStep * itemMicros))
       await nextTurn(context);
-    }
-    started.push(serve(item));
+    const step = items.slice(results.length, results.length + itemsPerStep);
+    results.push(...(await Promise.all(step.map(serve))));
   }
-  return results.concat(await Promise.all(started));
+  return results;
 }

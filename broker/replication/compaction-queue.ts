@@ -1,7 +1,7 @@
 /**
  * Takes the logs that are due for compaction in turn, one pass at a time.
  *
- * A pass reads its whole log, which can take an hour. So there are two lanes, which run side by side
+ * A pass reads its whole log, which can take an hour. So there are two tracks, which run side by side
  * and share the rate limit: one for small logs, such as the coordinators', and one for the rest.
  */
 
@@ -36,14 +36,14 @@ interface Entry {
   /** The latest replica of the log. A repair replaces it, possibly during a pass. */
   driver: PartitionDriver;
   readonly sinceMs: number;
-  /** Whether the log is in a lane. A blocked one is not, until it is offered again. */
+  /** Whether the log is in a track. A blocked one is not, until it is offered again. */
   isScheduled: boolean;
   isBlocked: boolean;
   /** The outcome of the failure that was last logged. */
   loggedOutcome?: string;
 }
 
-interface Lane {
+interface Track {
   /** In order of arrival. The first is being compacted. */
   readonly entries: Set<Entry>;
   readonly maxMapBytes: number;
@@ -53,7 +53,7 @@ type TurnOutcome = 'finished' | 'partial' | 'blocked';
 
 /** A log is small if the rate limit allows reading it in this time. */
 const smallLogSeconds = 8;
-const smallLaneMemoryShare = 1 / 8;
+const smallTrackMemoryShare = 1 / 8;
 
 export class CompactionQueue {
   /** Totals since start-up, for metrics. */
@@ -62,14 +62,14 @@ export class CompactionQueue {
   readonly #throttle: TokenBucket;
   /** By log name, so that two passes never work in one folder. */
   readonly #entries = new Map<string, Entry>();
-  readonly #small: Lane;
-  readonly #large: Lane;
+  readonly #small: Track;
+  readonly #large: Track;
 
   constructor(options: CompactionQueueOptions) {
     this.#options = options;
     const { compactionBytesPerSecond, maxCompactionMapBytes } = options.logs.limits;
     this.#throttle = new TokenBucket(options.clock, compactionBytesPerSecond);
-    const smallMapBytes = maxCompactionMapBytes * smallLaneMemoryShare;
+    const smallMapBytes = maxCompactionMapBytes * smallTrackMemoryShare;
     this.#small = { entries: new Set(), maxMapBytes: smallMapBytes };
     this.#large = { entries: new Set(), maxMapBytes: maxCompactionMapBytes - smallMapBytes };
   }
@@ -116,19 +116,19 @@ export class CompactionQueue {
     this.#throttle.close();
   }
 
-  #schedule(entry: Entry, lane: Lane): void {
+  #schedule(entry: Entry, track: Track): void {
     entry.isScheduled = true;
-    lane.entries.add(entry);
-    if (lane.entries.size === 1) void this.#runFirst(lane);
+    track.entries.add(entry);
+    if (track.entries.size === 1) void this.#runFirst(track);
   }
 
-  async #runFirst(lane: Lane): Promise<void> {
+  async #runFirst(track: Track): Promise<void> {
     await schedulerOf(this.#options.clock).background.yield();
-    const [entry] = lane.entries;
+    const [entry] = track.entries;
     if (entry === undefined || this.#throttle.isClosed) return;
-    const outcome = await this.#runPass(entry.driver, lane);
-    lane.entries.delete(entry);
-    if (lane.entries.size > 0) void this.#runFirst(lane);
+    const outcome = await this.#runPass(entry.driver, track);
+    track.entries.delete(entry);
+    if (track.entries.size > 0) void this.#runFirst(track);
     entry.isScheduled = false;
     entry.isBlocked = outcome === 'blocked';
     if (outcome === 'finished') this.#entries.delete(logName(entry.driver));
@@ -136,12 +136,12 @@ export class CompactionQueue {
     if (outcome === 'partial') this.#schedule(entry, this.#large);
   }
 
-  async #runPass(driver: PartitionDriver, lane: Lane): Promise<TurnOutcome> {
+  async #runPass(driver: PartitionDriver, track: Track): Promise<TurnOutcome> {
     try {
       if (!this.isDue(driver)) return 'finished';
       const report = await this.#options.logs.compact(driver, {
         throttle: this.#throttle,
-        maxMapBytes: lane.maxMapBytes,
+        maxMapBytes: track.maxMapBytes,
         mayDropTombstones: isFullyReplicated(driver),
         hold: driver.queueHold,
       });

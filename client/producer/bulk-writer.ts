@@ -65,7 +65,7 @@ export class BulkWriter implements AsyncDisposable {
   constructor(host: BulkHost, acks: Acks) {
     this.#host = host;
     this.#acks = acks;
-    this.#lane = schedulerOf(host.clock).producer;
+    this.#lane = schedulerOf(host.clock).encoding;
   }
 
   /** Records acknowledged so far. */

@@ -99,7 +99,7 @@ export class RecordAccumulator {
       () => maxBufferBytes - this.#bytesHeld,
       maxBufferBytes / 8,
     );
-    this.#lane = schedulerOf(this.#clock).producer;
+    this.#lane = schedulerOf(this.#clock).encoding;
     this.#drainSoon = oncePerTick(this.#clock, () => this.#drain());
   }
 

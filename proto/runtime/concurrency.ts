@@ -69,7 +69,7 @@ export class FairSemaphore<Key = string> {
       return await task();
     } finally {
       // The minimum makes keys alternate even if the clock stands still.
-      share.used += Math.max(1, this.#clock.now() - startMs);
+      this.#queue.charge(share, Math.max(1, this.#clock.now() - startMs));
       share.running--;
       this.#running--;
       this.#grant();

@@ -8,8 +8,8 @@ export interface Contender {
  * Decides whose turn it is: the waiting contender that has used the least goes next, however much
  * work it has queued. Among equals, the one that has waited longest does.
  *
- * Invariant: a contender that starts to wait is within `maxCredit` and `maxDebt` of the baseline. So
- * idle time cannot be saved up to starve others, and past use cannot starve the contender itself.
+ * Invariant: a contender that starts to wait is within `maxCredit` and `maxDebt` of the baseline, so
+ * idle time cannot be saved up to starve others.
  */
 export class FairQueue<Party extends Contender> {
   readonly #maxCredit: number;
@@ -22,7 +22,7 @@ export class FairQueue<Party extends Contender> {
     this.#maxDebt = maxDebt;
   }
 
-  /** The highest usage at which a contender was served. */
+  /** The usage at which a newcomer starts. */
   get baseline(): number {
     return this.#baseline;
   }
@@ -51,8 +51,14 @@ export class FairQueue<Party extends Contender> {
     return next;
   }
 
-  /** Records that a contender gets its turn. The caller then adds what it used. */
+  /** Records that a contender gets its turn. */
   serve(party: Party): void {
     this.#baseline = Math.max(this.#baseline, party.used);
+  }
+
+  /** Also raises the baseline by an equal share, or a stream of newcomers could pass this contender for ever. */
+  charge(party: Party, amount: number): void {
+    party.used += amount;
+    this.#baseline += amount / Math.max(1, this.#waiting.size);
   }
 }

@@ -5,10 +5,10 @@
  * together get one budget per tick, and what exceeds it waits in a queue while timers and peer
  * traffic run. Control work does not depend on that budget, and leaves the queue first.
  *
- * Otherwise the party that has used the least time goes next: a principal, however many connections
- * it has, or the background work as a whole. While another principal is active, a party also gets only
- * part of each tick, and if it has more to do, it then rests for half that time. A write needs several
- * ticks, and would otherwise wait behind a busy party in each.
+ * Background work follows with a fixed share, because failovers depend on it. Then the principal that
+ * has used the least time goes next, however many connections it has. While another principal is
+ * active, it too gets only part of each tick. A party that has more to do then rests for half that
+ * time. A write needs several ticks, and would otherwise wait behind a busy party in each.
  *
  * Invariant: while work is ready in the queue, only that work can start a tick's budget.
  */
@@ -31,7 +31,8 @@ import { type Payer, PrincipalAccounts, WorkAccount } from './work-account.ts';
 export interface Lane {
   /**
    * Whether the party has used up its slice. A slice ends by the clock or by the sum of the estimates,
-   * whichever is first, so that work is sliced on virtual time too.
+   * whichever is first, so that work is sliced on virtual time too. From this call on, the time of the
+   * current callback counts as this party's.
    */
   mustYield(estimatedMicros?: number): boolean;
   /** Resolves at the party's next turn. */
@@ -52,10 +53,10 @@ export interface ClientLane extends Lane {
 export type OpenLane = (connection: object, payer: () => Payer | undefined) => ClientLane;
 
 /** The most that each kind of party gets of one tick. */
-const shareMs = { control: 10, background: 10, client: limits.tickBudgetMs, producer: 1 };
+const shareMs = { control: 10, background: 10, client: limits.tickBudgetMs, encoding: 1 };
 /** A job of the node lets the others of its lane have a turn after this long. */
 const jobTurnMs = 1;
-/** Caps the attempts to run queued work per tick. Each costs a callback, even if no time is left. */
+/** An attempt is a callback that runs one queued task if there is time. It has a cost even if there is none. */
 const maxAttemptsPerTick = 1_024;
 /** A principal counts as active for this long after its last request. */
 const activeMs = 100;
@@ -84,17 +85,17 @@ export class Scheduler {
   readonly #clock: Clock;
   readonly #stopwatch: Stopwatch<WorkAccount>;
   readonly #control = new WorkAccount('control');
-  readonly #producer = new WorkAccount('producer');
+  readonly #encoding = new WorkAccount('encoding');
   readonly #background = new WorkAccount('background');
   /** Raft, and the metadata that a lease depends on. */
-  readonly control = this.#urgentLane(this.#control);
+  readonly control = this.#priorityLane(this.#control);
   /** The node's other work, such as timers, loading, compaction and uploads. */
   readonly background = this.#lane(() => this.#background, this);
   /**
    * The encoding of records in an application. Only estimates end its slices, so that the timing of a
    * process does not decide which records share a batch.
    */
-  readonly producer = this.#urgentLane(this.#producer);
+  readonly encoding = this.#priorityLane(this.#encoding);
   /** The parties within the budget that have more to do and are not paused. */
   readonly #ready = new FairQueue<WorkAccount>({
     maxCredit: limits.tickBudgetMs,
@@ -117,7 +118,7 @@ export class Scheduler {
 
   /** The lane of the principal whose request is running, or else the background lane. */
   get current(): Lane {
-    const { account } = this.#stopwatch;
+    const account = this.#stopwatch.account?.continuesIn ?? this.#stopwatch.account;
     return account?.kind === 'client' ? this.#lane(() => account, account) : this.background;
   }
 
@@ -161,10 +162,10 @@ export class Scheduler {
   }
 
   /** Its work joins the queue at once, so that attempts which are already scheduled take it first. */
-  #urgentLane(account: WorkAccount): Lane {
+  #priorityLane(account: WorkAccount): Lane {
     const soon = (work: () => void): void => {
       account.add(this, bindActivity(work));
-      this.#clock.soon(this.#runUrgent);
+      this.#clock.soon(this.#runPriority);
     };
     return { ...this.#lane(() => account, this), yield: () => new Promise(soon), soon };
   }
@@ -174,7 +175,7 @@ export class Scheduler {
     account.enter(this.#tick);
     account.estimatedMs += estimatedMicros / 1_000;
     this.#preempt(account);
-    if (account === this.#producer) return !this.#hasShare(account, 0);
+    if (account === this.#encoding) return !this.#hasShare(account, 0);
     const nowMs = this.#clock.now();
     if (this.#stopwatch.account !== account) this.#begin(account, nowMs);
     const runningMs = this.#stopwatch.runningMs(nowMs);
@@ -185,17 +186,17 @@ export class Scheduler {
     return true;
   }
 
-  /** Runs work now or queues it. `urgentBytes` is its size if memory is low. */
+  /** Runs work now or queues it. `heldBytes` is its size if memory is low. */
   #submit(
     account: WorkAccount,
     connection: object,
     work: () => void,
-    urgentBytes?: number,
+    heldBytes?: number,
   ): (() => void) | undefined {
     const nowMs = this.#stopwatch.stop();
     if (!this.#throttle(account)) {
       this.#preempt(account);
-      if (this.#mayStart(account, nowMs) || this.#claimOvertime(account, urgentBytes)) {
+      if (this.#mayStart(account, nowMs) || this.#claimOvertime(account, heldBytes)) {
         this.#begin(account, nowMs);
         work();
         return undefined;
@@ -229,7 +230,7 @@ export class Scheduler {
     return !this.#isContended(account, nowMs);
   }
 
-  /** Only signed-in clients count as active, so neither others nor background work make a principal rest. */
+  /** Background work and clients that have not signed in never count as active, so they make no principal rest. */
   #isContended({ payer }: WorkAccount, nowMs: number): boolean {
     const other = this.#latest?.payer?.name === payer?.name ? this.#previous : this.#latest;
     return other !== undefined && nowMs - other.lastActiveMs <= activeMs;
@@ -251,7 +252,7 @@ export class Scheduler {
 
   #begin(account: WorkAccount, nowMs: number): void {
     account.enter(this.#tick);
-    if (account !== this.#producer) this.#stopwatch.start(account, nowMs);
+    if (account !== this.#encoding) this.#stopwatch.start(account, nowMs);
     if (account.payer === undefined) return;
     if (this.#latest?.payer?.name !== account.payer.name) this.#previous = this.#latest;
     this.#latest = account;
@@ -260,24 +261,24 @@ export class Scheduler {
   /** Pauses an account while its principal is over its quota. Returns whether it must wait. */
   #throttle(account: WorkAccount): boolean {
     if (account.pausedFor === 'quota') return true;
-    const waitMs = account.obeysQuota ? Math.min(account.payer?.delayMs() ?? 0, recheckMs) : 0;
+    const waitMs = account.continuesIn ? Math.min(account.payer?.delayMs() ?? 0, recheckMs) : 0;
     if (waitMs > 0 && account.pausedFor === undefined) this.#pause(account, 'quota', waitMs);
     return waitMs > 0;
   }
 
   #preempt(account: WorkAccount): void {
     const waitMs = account.pausedFor === undefined ? this.#clock.preempt?.() : undefined;
-    if (waitMs !== undefined) this.#pause(account, 'others', waitMs);
+    if (waitMs !== undefined) this.#pause(account, 'rest', waitMs);
   }
 
-  #pause(account: WorkAccount, reason: 'quota' | 'others', waitMs: number): void {
+  #pause(account: WorkAccount, reason: 'quota' | 'rest', waitMs: number): void {
     account.pausedFor = reason;
     this.#ready.delete(account);
     this.#clock.after(waitMs, () => {
       account.pausedFor = undefined;
       if (reason === 'quota') account.payer?.onDelayed(waitMs);
       if (!hasWork(account) || this.#throttle(account)) return;
-      if (account !== this.#control && account !== this.#producer) this.#ready.add(account);
+      if (account !== this.#control && account !== this.#encoding) this.#ready.add(account);
       this.#attempt(account.size);
     });
   }
@@ -290,10 +291,10 @@ export class Scheduler {
 
   readonly #endTick = (): void => {
     const nowMs = this.#stopwatch.stop();
-    let waiting = this.#control.size + this.#producer.size;
+    let waiting = this.#control.size + this.#encoding.size;
     for (const account of this.#ready.waiting) {
       if (!this.#hasShare(account, nowMs) && this.#isContended(account, nowMs))
-        this.#pause(account, 'others', Math.min(account.tickMs / 2, limits.tickBudgetMs));
+        this.#pause(account, 'rest', Math.min(account.tickMs / 2, limits.tickBudgetMs));
       else if (hasWork(account)) waiting += account.size;
       else this.#ready.delete(account);
     }
@@ -304,6 +305,10 @@ export class Scheduler {
     if (waiting > 0) this.#attempt(waiting);
   };
 
+  #mayRun(account: WorkAccount, nowMs: number): boolean {
+    return hasWork(account) && this.#hasShare(account, nowMs);
+  }
+
   /** Runs each queued task in its own callback, so that its microtasks are charged to it too. */
   #attempt(count: number): void {
     for (let left = Math.min(count, maxAttemptsPerTick); left > 0; left--)
@@ -311,10 +316,9 @@ export class Scheduler {
     this.#clock.soon(this.#settle);
   }
 
-  readonly #runUrgent = (): boolean => {
+  readonly #runPriority = (): boolean => {
     const nowMs = this.#settle();
-    const mayRun = (account: WorkAccount) => hasWork(account) && this.#hasShare(account, nowMs);
-    const account = [this.#control, this.#producer].find(mayRun);
+    const account = [this.#control, this.#encoding].find((each) => this.#mayRun(each, nowMs));
     if (account === undefined) return false;
     this.#openTick();
     this.#begin(account, nowMs);
@@ -323,13 +327,15 @@ export class Scheduler {
   };
 
   readonly #runNext = (): void => {
-    if (this.#runUrgent() || this.#ready.waiting.size === 0) return;
+    if (this.#runPriority() || this.#ready.waiting.size === 0) return;
     const nowMs = this.#clock.now();
     if (!this.#claimTime(nowMs)) return;
-    const account = this.#ready.peek(hasWork);
-    // The tick ends with the least served party's share, or a busier one would get ahead of it.
+    const account = this.#mayRun(this.#background, nowMs)
+      ? this.#background
+      : this.#ready.peek((each) => each !== this.#background && hasWork(each));
+    // The tick ends with the least served principal's share, or a busier one would get ahead of it.
     if (account === undefined || !this.#hasShare(account, nowMs) || this.#throttle(account)) return;
-    this.#ready.serve(account);
+    if (account !== this.#background) this.#ready.serve(account);
     this.#lastRun = { account, sinceMs: nowMs };
     this.#begin(account, nowMs);
     const task = account.take();

@@ -35,15 +35,15 @@ const newConnectionPenaltyMs = 5;
 const oldestFirstInterval = 4;
 
 export class WorkAccount implements Contender {
-  readonly kind: 'control' | 'background' | 'client' | 'producer';
+  readonly kind: 'control' | 'background' | 'client' | 'encoding';
   /** Undefined for the node's own work, and for clients that have not signed in. */
   readonly payer: Payer | undefined;
-  /** Whether the payer's quota can delay this work. */
-  readonly obeysQuota: boolean;
+  /** Set if the payer's quota can delay this work: the account in which a request continues once it has started. */
+  readonly continuesIn: WorkAccount | undefined;
   used = 0;
   lastActiveMs = 0;
   /** Why its work waits for a timer, if it does. */
-  pausedFor: 'quota' | 'others' | undefined;
+  pausedFor: 'quota' | 'rest' | undefined;
   /** The last tick in which it worked, and the measured and the estimated time that it used there. */
   tick = -1;
   tickMs = 0;
@@ -57,10 +57,10 @@ export class WorkAccount implements Contender {
   #tickets = 0;
   #turns = 0;
 
-  constructor(kind: WorkAccount['kind'], payer?: Payer, obeysQuota = false) {
+  constructor(kind: WorkAccount['kind'], payer?: Payer, continuesIn?: WorkAccount) {
     this.kind = kind;
     this.payer = payer;
-    this.obeysQuota = obeysQuota;
+    this.continuesIn = continuesIn;
   }
 
   /** The number of queued tasks. */
@@ -155,7 +155,7 @@ export class PrincipalAccounts {
     let account = accounts.get(name);
     if (account === undefined) {
       this.#sweep();
-      account = new WorkAccount('client', payer, obeysQuota);
+      account = new WorkAccount('client', payer, obeysQuota ? this.of(payer) : undefined);
       accounts.set(name, account);
     }
     return account;

@@ -145,7 +145,6 @@ export class AdminApi {
   /**
    * A description holds a row per partition while it waits for the disk, so few may run at once.
    */
-  /** By topic. Each description holds memory while it waits for other nodes. */
   readonly #descriptions: FairSemaphore;
 
   constructor(options: AdminApiOptions) {

@@ -36,7 +36,7 @@ import { type HostedPartitions, noTopicId } from '../hosted-partitions.ts';
 import { refuseOtherGuard } from '../produce/closed-topics.ts';
 import {
   type ClientStream,
-  itemMicros,
+  itemsPerStep,
   nextTurn,
   type RequestContext,
   remoteHostOf,
@@ -144,7 +144,6 @@ export class GroupApi {
   /**
    * A description holds a row per partition while it waits for the disk, so few may run at once.
    */
-  /** Each description holds memory while it waits for other nodes. */
   readonly #descriptions: FairSemaphore<GroupCoordinator>;
 
   constructor(options: GroupApiOptions) {
@@ -433,7 +432,7 @@ export class GroupApi {
         { ...request, offsets, isRestore: request.owner !== undefined },
         admission.ownerOf(context, request),
       );
-    if (context.lane.mustYield(checked.length * itemMicros)) await context.lane.yield();
+    if (checked.length > itemsPerStep) await context.lane.yield();
     let next = 0;
     return checked.map(({ result, entry }) => {
       const code = entry && errors[next++];

@@ -11,8 +11,8 @@ import type { Receipt } from '../../replication/core/effects.ts';
  * to the old one. Both kinds get allowances that Highwater's own client does not need:
  *
  * - Each topic's `kafka.acks.one` replaces `acks=leader`, because they cannot ask for `semi-sync`.
- * - One that a partition has forgotten continues its sequence, because it cannot start a new epoch. A
- *   retry of a forgotten batch is then written twice. A gap behind a refused batch is retriable. See `RetryOrder`.
+ * - A producer that a partition has forgotten continues its sequence, because it cannot start a new epoch.
+ *   A retry of a forgotten batch is then written twice. A gap behind a refused batch is retriable. See `RetryOrder`.
  * - A busy log holds up the connection's writes, instead of failing them with OVERLOADED. Kafka has no
  *   such error, and its producers lose the records if they use `acks=0` or no retries.
  */

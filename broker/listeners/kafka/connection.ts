@@ -156,7 +156,7 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     } catch (thrown) {
       this.#onError(thrown);
     }
-    this.#reader.account(this.#next?.frame.length ?? 0, !this.#responses.hasRequests);
+    this.#reader.updateMemory(this.#next?.frame.length ?? 0, !this.#responses.hasRequests);
     if (this.#isFinished) this.#close();
     if (this.#state.kind !== 'closed')
       this.#socket.setPaused(this.#next !== undefined || this.#reader.isBlocked);

@@ -22,7 +22,7 @@ import { beginActivity } from '../../../proto/runtime/activity.ts';
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { IncomingRequest } from '../../api/admission.ts';
-import { itemMicros, nextTurn, type RequestContext } from '../../api/request.ts';
+import { itemsPerStep, nextTurn, type RequestContext } from '../../api/request.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import { encodeVersionFallback } from './api-versions.ts';
 import type { KafkaContext, KafkaPeer, KafkaRouter, Route } from './router.ts';
@@ -122,7 +122,7 @@ export class Dispatcher {
     const call = { route, header, request, refusal: reader.refusal };
     const response = route.handler.isPipelined
       ? this.#runPipelined(call)
-      : this.#origin.lane.mustYield(reader.elementCount * itemMicros)
+      : reader.elementCount > itemsPerStep
         ? this.#runInTurns(call)
         : this.#runAlone(call, handle);
     return {

@@ -85,7 +85,7 @@ export class LargeRequests {
       const [request] = own.requests;
       if (request === undefined || request.bytes > this.#freeBytes) return;
       this.#queue.serve(own);
-      own.used++;
+      this.#queue.charge(own, 1);
       this.#dequeue(request);
       this.#freeBytes -= request.bytes;
       this.#watch(request);

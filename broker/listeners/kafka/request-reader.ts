@@ -63,10 +63,10 @@ export class RequestReader {
   }
 
   /**
-   * Accounts for the buffered bytes, and for those of a complete request that has not started.
-   * `isOldest` says that no earlier request is in flight.
+   * Asks for a reservation if one is due, and accounts for the other bytes, including those of a complete
+   * request that has not started. `isOldest` says that no earlier request is in flight.
    */
-  account(waitingBytes: number, isOldest: boolean): void {
+  updateMemory(waitingBytes: number, isOldest: boolean): void {
     if (isOldest && this.#needsReservation) this.#reserve();
     const isReserved = isOldest && this.#options.largeRequests.isGranted(this.#large);
     this.#memory.set(this.#frames.memoryBytes + (isReserved ? 0 : waitingBytes));

@@ -36,6 +36,22 @@ describe('FairQueue', () => {
     expect(serve(queue, 4)).toBe('bbab');
   });
 
+  it('does not let a stream of newcomers starve a contender that was served before', () => {
+    const queue = new FairQueue<Party>();
+    const old = party('a');
+    queue.add(old);
+    let order = '';
+    while (order.length < 8) {
+      if (queue.waiting.size < 2) queue.add(party('n'));
+      const next = queue.peek() ?? old;
+      queue.serve(next);
+      queue.charge(next, 1);
+      if (next !== old) queue.delete(next);
+      order += next.name;
+    }
+    expect(order).toBe('anananan');
+  });
+
   it('passes over contenders that are not eligible', () => {
     const queue = new FairQueue<Party>();
     for (const each of [party('a'), party('b')]) queue.add(each);

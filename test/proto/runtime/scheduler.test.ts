@@ -199,13 +199,36 @@ describe('the scheduler, between kinds of work', () => {
     expect(Math.max(...waits)).toBeLessThan(100);
   });
 
-  it('gives background work its turns during a flood of requests', () => {
-    const { clock, scheduler, loop, connection, finish } = fakeScheduler();
-    for (let index = 0; index < 1_000; index++) connection()(5);
-    let doneAtMs = Number.POSITIVE_INFINITY;
-    loop(scheduler.background, 100, () => (doneAtMs = clock.now()));
+  it('gives background work its turns however many principals flood the node', () => {
+    const { clock, scheduler, loop, connectAs, finish } = fakeScheduler();
+    for (const name of numbers) for (const _ of numbers) connectAs(String(name))(5);
+    const stepsAtMs: number[] = [];
+    loop(scheduler.background, 500, () => stepsAtMs.push(clock.now()));
     finish();
-    expect(doneAtMs).toBeLessThan(1_000);
+    expect(stepsAtMs).toHaveLength(500);
+    expect(Math.max(...stepsAtMs.map((ms, at) => ms - (stepsAtMs[at - 1] ?? 0)))).toBeLessThan(60);
+  });
+
+  it('lets a request that has started continue although its principal is over its quota', async () => {
+    const time = new VirtualTime();
+    const scheduler = schedulerOf(time.clock);
+    let delayMs = 0;
+    const payer = {
+      name: 'a',
+      isTrusted: false,
+      delayMs: () => delayMs,
+      charge() {},
+      onDelayed() {},
+    };
+    let hasContinued = false;
+    scheduler
+      .openServer(() => false)({}, () => payer)
+      .start(0, () => {
+        delayMs = 8_000;
+        scheduler.current.soon(() => (hasContinued = true));
+      });
+    await time.advance(1);
+    expect(hasContinued).toBe(true);
   });
 
   it('rests background work between its slices while a principal is active', () => {
@@ -221,19 +244,19 @@ describe('the scheduler, between kinds of work', () => {
 
   it('ends the slices of producers by their estimates alone, and lets them take turns', async () => {
     const time = new VirtualTime();
-    const { producer } = schedulerOf(time.clock);
+    const { encoding } = schedulerOf(time.clock);
     let encoded = '';
     const encode = async (name: string): Promise<void> => {
       for (let left = 6; left > 0; left--) {
         encoded += name;
-        if (producer.mustYield(400)) await producer.yield();
+        if (encoding.mustYield(400)) await encoding.yield();
       }
     };
     await time.complete(Promise.all([encode('a'), encode('b')]), 1);
     expect(encoded).toBe('aaabaaabbbbb');
   });
 
-  it.each(['control', 'background', 'producer'] as const)(
+  it.each(['control', 'background', 'encoding'] as const)(
     'makes %s work wait for as long as the simulator preempts it',
     async (name) => {
       const time = new VirtualTime();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { maxReadBytes } from '../../../../broker/api/fetch/delayed-fetch.ts';
-import { itemMicros } from '../../../../broker/api/request.ts';
+import { itemsPerStep } from '../../../../broker/api/request.ts';
 import {
   type FetchResponse,
   fetchService,
@@ -294,8 +294,7 @@ describe('fetch size limits', () => {
 });
 
 describe('a fetch of thousands of partitions', () => {
-  const itemsPerTurn = (1_000 * limits.tickBudgetMs) / itemMicros;
-  const partitions = elsewhere(3 * itemsPerTurn);
+  const partitions = elsewhere(3 * itemsPerStep);
   const streamDefaults = { creditBytes: 1e6, level: 'leader', maxMessageBytes: 0 } as const;
 
   /** Counts the partitions that are looked up in each tick. */
@@ -323,7 +322,7 @@ describe('a fetch of thousands of partitions', () => {
     expect((await response).partitions.map(({ partition }) => partition)).toEqual(
       partitions.map(({ partition }) => partition),
     );
-    expect(Math.max(...perTick)).toBe(itemsPerTurn);
+    expect(Math.max(...perTick)).toBe(itemsPerStep);
   });
 
   it('starts them over several ticks on a stream, before those of the next message', async () => {
@@ -337,6 +336,6 @@ describe('a fetch of thousands of partitions', () => {
     stream.send({ ...streamDefaults, start: elsewhere(1), stop: [] });
     await rpc.time.advance(100);
     expect(answered).toEqual([...partitions.map(({ partition }) => partition), 0]);
-    expect(Math.max(...perTick)).toBeLessThanOrEqual(itemsPerTurn + 1);
+    expect(Math.max(...perTick)).toBeLessThanOrEqual(itemsPerStep + 1);
   });
 });
