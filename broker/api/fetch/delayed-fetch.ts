@@ -97,7 +97,7 @@ export class DelayedFetch {
       await this.#readAvailable();
       while (!this.#canComplete && clock.now() < startMs + this.#maxWaitMs) {
         await this.#waitForChange(clock, startMs + this.#maxWaitMs);
-        // One write wakes every fetch on its partition, so they resume in time slices.
+        // One write wakes every fetch on its partition, so each waits for its lane's turn.
         await this.#context.lane.yield();
         await this.#readAvailable();
       }

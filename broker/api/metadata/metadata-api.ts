@@ -70,7 +70,7 @@ export class MetadataApi {
 
   async get(context: RequestContext, query: MetadataQuery): Promise<MetadataUpdate> {
     const { admission, metadata, clock } = this.#options;
-    // The common case does not await, so that its work counts towards the listener's time slice.
+    // The common case does not await, so that its work is charged to the request's lane.
     if (query.linearizable || query.minRevision > metadata.image.revision) {
       const deadlineMs = responseDeadline(context, clock);
       if (query.linearizable) await waitForLatestMetadata(this.#options, context);

@@ -96,7 +96,7 @@ describe('controller request queue', () => {
   it('lets a broker heartbeat overtake a series of slow admin requests', async () => {
     const time = new VirtualTime();
     const order: string[] = [];
-    // Virtual time does not advance while code runs, so charge a full time slice per decision.
+    // Virtual time does not advance while code runs, so charge a tick's budget per decision.
     const clock = {
       now: () => order.length * limits.tickBudgetMs,
       soon: (callback: () => void) => time.clock.soon(callback),
