@@ -182,7 +182,7 @@ export class BrokerRole {
   #createOwnership(): Ownership | undefined {
     const { objectStore, clock, random } = this.#options.runtime;
     if (objectStore === undefined) return undefined;
-    const bucket = new BackupBucket(objectStore, schedulerOf(clock).background.yield);
+    const bucket = new BackupBucket(objectStore, () => schedulerOf(clock).background.yield());
     return new Ownership(bucket, { clock, random, image: () => this.image });
   }
 

@@ -64,7 +64,7 @@ export class YieldRecorder {
 }
 
 function callSites(): { file: string; name: string | null; position: string }[] {
-  const { prepareStackTrace, stackTraceLimit } = Error;
+  const { prepareStackTrace, stackTraceLimit } = Error as unknown as Record<string, unknown>;
   Object.assign(Error, { prepareStackTrace: (_: Error, all: unknown) => all, stackTraceLimit: 16 });
   const sites = new Error('a place').stack as unknown as NodeJS.CallSite[];
   Object.assign(Error, { prepareStackTrace, stackTraceLimit });
