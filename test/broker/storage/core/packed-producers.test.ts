@@ -3,6 +3,7 @@ import {
   PackedProducerTable,
   packProducers,
 } from '../../../../broker/storage/core/packed-producers.ts';
+import { shrinkToFit } from '../../../../proto/model/buffer-retention.ts';
 
 const count = 1_000;
 
@@ -15,7 +16,8 @@ describe('PackedProducerTable', () => {
     const entries = Array.from({ length: count }, (_entry, at) => {
       return { producerId: idAt(at), epoch: at, lastTimestamp: 0, batches: [] };
     });
-    const { bytes } = packProducers(entries);
+    // The table would copy a buffer from Node's pool, and reads of the copy would not be counted.
+    const bytes = shrinkToFit(packProducers(entries).bytes);
     const read = bytes.readUInt32BE.bind(bytes);
     let reads = 0;
     bytes.readUInt32BE = (at) => {
