@@ -40,6 +40,7 @@ export interface BootstrapOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly signal: AbortSignal;
+  readonly initialFeatureLevel?: number | undefined;
 }
 
 /** A dial also takes a round trip, so any peer that can be dialled can respond within this time. */
@@ -173,7 +174,7 @@ class Bootstrap {
     }));
     const voters = [{ nodeId: self, storageId: localStorageId }, ...peers];
     const featureLevel = Math.min(
-      featureLevels.maxFeatureLevel,
+      this.#options.initialFeatureLevel ?? featureLevels.maxFeatureLevel,
       ...Array.from(this.#emptyVoters.values(), ({ maxFeatureLevel }) => maxFeatureLevel),
     );
     const stored = await readBootstrapProposal(directory);

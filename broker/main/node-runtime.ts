@@ -102,6 +102,8 @@ export interface NodeRuntime {
   readonly hangingCheckMs?: number | undefined;
   /** Partitions processed per step when a broker is fenced or returns. */
   readonly partitionsAtOnce?: number | undefined;
+  /** Forms a new cluster below the highest feature level, as if it had just been upgraded. */
+  readonly initialFeatureLevel?: number | undefined;
   /** Adjusts a coordinator's topic before it is created. Simulations make it smaller. */
   readonly resizeInternalTopic?: ((topic: InternalTopic) => InternalTopic) | undefined;
   /** Flushes buffered log messages. */

@@ -8,4 +8,9 @@
  * To add a record, format or request field that a released version would misread, raise
  * `maxFeatureLevel`, and use the addition only once the metadata's `featureLevel` has reached it.
  */
-export const featureLevels = { minFeatureLevel: 1, maxFeatureLevel: 1 } as const;
+export const featureLevels = { minFeatureLevel: 1, maxFeatureLevel: 2 } as const;
+
+/** Whether a cluster at this level may use the formats and messages that version 0.1.0 would misread. */
+export function hasLevel2(featureLevel: number): boolean {
+  return featureLevel >= 2;
+}

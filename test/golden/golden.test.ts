@@ -76,7 +76,7 @@ const requiredKinds = [
 ];
 
 /** The number of public gRPC methods at each level. */
-const methodCounts: Readonly<Record<number, number>> = { 1: 59 };
+const methodCounts: Readonly<Record<number, number>> = { 1: 59, 2: 59 };
 
 async function withRecoveredNode(
   files: PackedFiles,

@@ -75,6 +75,7 @@ export class SimCluster {
           resizeInternalTopic: (topic) => resizeInternalTopic(topic, swarm.coordinators),
           groupBusyBytes: swarm.groupBusyBytes,
           partitionsAtOnce: swarm.partitionsAtOnce,
+          initialFeatureLevel: swarm.initialFeatureLevel,
           authenticator: swarm.usesAcls ? simAuthenticator : undefined,
         },
         clockRate: rate,

@@ -361,6 +361,8 @@ interface ExtraPlans {
   readonly groupBusyBytes?: number | undefined;
   /** Partitions per step when fencing or unfencing a broker. Set low to force several steps. */
   readonly partitionsAtOnce?: number | undefined;
+  /** The feature level at which the cluster forms. Default: the highest. */
+  readonly initialFeatureLevel?: number | undefined;
   readonly reshaping?: ReshapingPlan | undefined;
   readonly moving?: MovingPlan | undefined;
   /** Set so low that ordinary faults outlast it, and replicas are rebuilt on other brokers. */

@@ -21,6 +21,7 @@ export function createCluster(
       | 'latencyMs'
       | 'snapshots'
       | 'partitionsAtOnce'
+      | 'initialFeatureLevel'
       | 'bounds'
       | 'coordinators'
       | 'settings'

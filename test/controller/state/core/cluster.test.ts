@@ -21,6 +21,11 @@ describe('decideProducerIds', () => {
 });
 
 describe('decideFeatureLevel', () => {
+  const worldAtLevel1 = (): DecisionWorld => {
+    const world = new DecisionWorld([1]);
+    world.image = { ...world.image, featureLevel: 1 };
+    return world;
+  };
   /** Controller-only nodes, numbered from 7. */
   const voters = (...levels: (number | undefined)[]) =>
     levels.map((maxFeatureLevel, i) => ({ nodeId: nodeId(7 + i), maxFeatureLevel }));
@@ -32,7 +37,7 @@ describe('decideFeatureLevel', () => {
   ])(
     'names the node that prevents an upgrade (%#)',
     (maxFeatureLevel, controllers, blockedReason) => {
-      const world = new DecisionWorld([1]);
+      const world = worldAtLevel1();
       world.commit(world.register(1, 2, { maxFeatureLevel }));
       const ask = (level: number) => decideFeatureLevel(world.image, level, controllers);
       expect(world.commit(ask(0))).toEqual({ level: 1, blockedReason });
@@ -43,7 +48,7 @@ describe('decideFeatureLevel', () => {
   );
 
   it('raises the level to the highest that all nodes support and never lowers it', () => {
-    const world = new DecisionWorld([1]);
+    const world = worldAtLevel1();
     world.commit(world.register(1, 2, { maxFeatureLevel: 3 }));
     world.commit(world.register(2, 1, { maxFeatureLevel: 2 }));
     expect(rejection(decideFeatureLevel(world.image, 3, voters(5)))).toMatchObject({
