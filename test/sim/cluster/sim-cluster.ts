@@ -8,11 +8,13 @@ import type { ClientRuntime } from '../../../client/connection/connection-pool.t
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
+import { Network } from '../../../proto/model/network.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
-import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
+import { connectHosts } from './sim-network.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
 import { machineOf } from './variants/machines.ts';
@@ -35,6 +37,8 @@ export class SimCluster {
   readonly world: World;
   readonly swarm: ClusterSwarm;
   readonly nodes: readonly SimNode[];
+  /** Changes, slows, cuts and resets the links of nodes and of clients. */
+  readonly network: Network;
   readonly rpc: MemoryRpcNetwork;
   /** The nodes use it only if the swarm has `tiering`. */
   readonly bucket: MemoryBucket;
@@ -44,12 +48,8 @@ export class SimCluster {
     this.world = world;
     this.swarm = swarm;
     this.bucket = new MemoryBucket(world.time.clock);
-    const delays = world.random.fork('rpc');
-    const { latencyMs, jitterMs } = swarm;
-    world.network.setDefaultDelay({ latencyMs, jitterMs });
-    this.rpc = new MemoryRpcNetwork({
-      latencyMs: () => latencyMs + (jitterMs * delays.below(1024)) / 1024,
-    });
+    this.network = new Network(swarm.network, swarm.roles.length);
+    this.rpc = connectHosts(world, swarm, this.network);
     const quorum = swarm.roles
       .flatMap((roles, index) =>
         roles.includes('controller') ? [`${index + 1}@host-${index + 1}:9093`] : [],

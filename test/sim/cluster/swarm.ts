@@ -8,6 +8,7 @@ import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import type { TieringLimits } from '../../../broker/tiering/tiering-context.ts';
 import type { SnapshotSizes } from '../../../controller/raft/timing.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
+import type { NetworkDescription } from '../../../proto/model/network.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { choose } from '../world.ts';
 
@@ -102,6 +103,8 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly flushMs: number;
   readonly latencyMs: number;
   readonly jitterMs: number;
+  /** Its delays are added to `latencyMs` and `jitterMs`, which every packet takes. */
+  readonly network?: NetworkDescription | undefined;
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   readonly electionMs: number;

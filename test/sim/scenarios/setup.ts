@@ -19,6 +19,7 @@ export function createCluster(
       | 'heartbeatMs'
       | 'electionMs'
       | 'latencyMs'
+      | 'network'
       | 'snapshots'
       | 'partitionsAtOnce'
       | 'initialFeatureLevel'

@@ -58,6 +58,7 @@ export class MemoryEnd implements Wire {
     const bytes = Buffer.concat(parts);
     this.#runOrDefer(() => {
       this.#out.put({
+        bytes: bytes.length,
         arrive: () => {
           this.#peer?.arrived(bytes);
           if (this.#handlers !== undefined) written();
@@ -137,12 +138,13 @@ export class MemoryEnd implements Wire {
 interface PipeItem {
   /** Handled by the OS, so it is delivered even while the receiving process is paused. */
   readonly isForMachine?: boolean;
+  readonly bytes?: number;
   arrive(): void;
 }
 
 interface Route {
   /** Drawn once for each item. */
-  delayMs(): number;
+  delayMs(bytes: number): number;
   isBlocked(item: PipeItem): boolean;
 }
 
@@ -163,7 +165,7 @@ export class MemoryPipe {
 
   put(item: PipeItem): void {
     const last = this.#items.at(-1)?.dueAt ?? 0;
-    const dueAt = Math.max(last, this.#clock.now() + this.#route.delayMs());
+    const dueAt = Math.max(last, this.#clock.now() + this.#route.delayMs(item.bytes ?? 0));
     this.#items.push({ item, dueAt });
     this.pump();
   }

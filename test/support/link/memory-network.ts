@@ -20,6 +20,12 @@ export interface MemoryDelay {
   readonly jitterMs: number;
 }
 
+/** What lies between two nodes, in addition to the delays and cuts that are set here. */
+export interface Distances {
+  delayMs(from: NodeId, to: NodeId, bytes: number): number;
+  isCut(from: NodeId, to: NodeId): boolean;
+}
+
 interface Listener {
   readonly node: NodeId;
   accept(wire: Wire): WireHandlers;
@@ -43,6 +49,7 @@ export class MemoryNetwork {
   readonly #listeners = new Map<string, Listener>();
   #connections: Connection[] = [];
   #nextPort = firstPort;
+  #distances: Distances | undefined;
 
   constructor(clock: Clock, random: Random) {
     this.#clock = clock;
@@ -55,6 +62,12 @@ export class MemoryNetwork {
       listen: (host, port, accept) => this.#listen(node, { host, port }, accept),
       dial: (to, handlers) => this.#dial(node, to, handlers),
     };
+  }
+
+  /** Call this again after a change, to deliver what is no longer cut off. */
+  setDistances(distances: Distances): void {
+    this.#distances = distances;
+    this.#pump();
   }
 
   setDefaultDelay(delay: MemoryDelay): void {
@@ -197,12 +210,15 @@ export class MemoryNetwork {
   #pipe(from: NodeId, to: NodeId): MemoryPipe {
     const key = routeKey(from, to);
     return new MemoryPipe(this.#clock, {
-      delayMs: () => {
+      delayMs: (bytes) => {
         const { latencyMs, jitterMs } = this.#delays.get(key) ?? this.#delay;
-        return latencyMs + (jitterMs * this.#random.below(1024)) / 1024;
+        const distanceMs = this.#distances?.delayMs(from, to, bytes) ?? 0;
+        return latencyMs + (jitterMs * this.#random.below(1024)) / 1024 + distanceMs;
       },
       isBlocked: (item) =>
-        this.#cuts.has(key) || (this.#stopped.has(to) && item.isForMachine !== true),
+        this.#cuts.has(key) ||
+        this.#distances?.isCut(from, to) === true ||
+        (this.#stopped.has(to) && item.isForMachine !== true),
     });
   }
 

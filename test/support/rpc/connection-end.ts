@@ -44,13 +44,13 @@ export class ConnectionEnd {
   }
 
   /** Runs `packet` at the other end when it arrives there. */
-  send(packet: () => void): void {
+  send(packet: () => void, bytes = 0): void {
     const peer = this.#peer;
     if (!this.#isOpen || peer === undefined) return;
     this.#out.send(() => {
       if (peer.#isOpen) packet();
       else peer.#out.send(() => this.lose());
-    });
+    }, bytes);
   }
 
   add(call: CallOnConnection): void {
@@ -106,7 +106,7 @@ export class ConnectionEnd {
 /** The network conditions for one direction of a connection. */
 interface Route {
   /** Milliseconds that a packet sent at this moment takes. */
-  readonly latencyMs: () => number;
+  readonly latencyMs: (bytes: number) => number;
   /** True while packets of this direction are held back. */
   readonly isHeld: () => boolean;
   readonly receiverClock: Clock;
@@ -126,9 +126,9 @@ class PacketQueue {
     this.#route = route;
   }
 
-  send(packet: () => void): void {
+  send(packet: () => void, bytes = 0): void {
     this.#packets.push(packet);
-    this.#route.receiverClock.after(this.#route.latencyMs(), () => this.#arrive());
+    this.#route.receiverClock.after(this.#route.latencyMs(bytes), () => this.#arrive());
   }
 
   /** Lets through what came due while the direction was held. */
@@ -136,7 +136,7 @@ class PacketQueue {
     const count = this.#overdue;
     this.#overdue = 0;
     for (let index = 0; index < count; index++) {
-      this.#route.receiverClock.after(this.#route.latencyMs(), () => this.#arrive());
+      this.#route.receiverClock.after(this.#route.latencyMs(0), () => this.#arrive());
     }
   }
 

@@ -230,7 +230,7 @@ class MessageLane {
     for (const parts of batch) {
       const bytes = Buffer.concat(parts);
       this.#unreadBytes += bytes.length;
-      this.#sender.send(() => this.#arrive(bytes));
+      this.#sender.send(() => this.#arrive(bytes), bytes.length);
     }
     if (this.#unreadBytes < limits.rpcWindowBytes) this.#sender.clock.soon(done);
     else this.#blockedWrites.push(done);

@@ -42,7 +42,9 @@ import { MemorySocket } from './memory-socket.ts';
 
 interface MemoryRpcNetworkOptions {
   /** The one-way latency of a packet. */
-  readonly latencyMs?: (from: string, to: string) => number;
+  readonly latencyMs?: (from: string, to: string, bytes: number) => number;
+  /** Holds a direction as `hold` does. Call `releaseUncut` after a change. */
+  readonly isCut?: (from: string, to: string) => boolean;
 }
 
 /**
@@ -76,7 +78,8 @@ const firstPort = 20_000;
 const dialTimeoutMs = 2_000;
 
 export class MemoryRpcNetwork {
-  readonly #latencyMs: (from: string, to: string) => number;
+  readonly #latencyMs: (from: string, to: string, bytes: number) => number;
+  readonly #isCut: (from: string, to: string) => boolean;
   readonly #listeners = new Map<string, MemoryListener>();
   readonly #connections = new Set<MemoryConnection>();
   readonly #held = new Set<string>();
@@ -85,6 +88,7 @@ export class MemoryRpcNetwork {
 
   constructor(options: MemoryRpcNetworkOptions = {}) {
     this.#latencyMs = options.latencyMs ?? (() => 0.1);
+    this.#isCut = options.isCut ?? (() => false);
   }
 
   host(name: string, clock: Clock, logger: Logger = silentLogger): MemoryRpcHost {
@@ -106,6 +110,20 @@ export class MemoryRpcNetwork {
       if (client.host === from && server.host === to) client.release();
       if (server.host === from && client.host === to) server.release();
     }
+  }
+
+  releaseUncut(): void {
+    for (const { client, server } of this.#connections) {
+      if (!this.#isCut(client.host, server.host)) client.release();
+      if (!this.#isCut(server.host, client.host)) server.release();
+    }
+  }
+
+  /** The hosts that have a connection. */
+  get hosts(): ReadonlySet<string> {
+    return new Set(
+      [...this.#connections].flatMap(({ client, server }) => [client.host, server.host]),
+    );
   }
 
   /** Breaks every connection between two hosts. Both ends notice immediately. */
@@ -217,8 +235,8 @@ export class MemoryRpcNetwork {
       host,
       clock,
       {
-        latencyMs: () => this.#latencyMs(host, to.host),
-        isHeld: () => this.#held.has(direction),
+        latencyMs: (bytes) => this.#latencyMs(host, to.host, bytes),
+        isHeld: () => this.#held.has(direction) || this.#isCut(host, to.host),
         receiverClock: to.clock,
       },
       () => this.#forgetClosed(),

@@ -36,7 +36,7 @@ export class MemorySocket implements ByteSocket {
     this.#end.send(() => {
       peer.#unread.push({ bytes, onRead: onWritten });
       peer.#deliver();
-    });
+    }, bytes.length);
   }
 
   setPaused(isPaused: boolean): void {

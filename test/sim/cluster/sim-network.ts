@@ -1,0 +1,44 @@
+/** Applies the description of a network to the simulator's peer and client connections. */
+import { nodeId } from '../../../proto/model/ids.ts';
+import type { Host, Network, Route } from '../../../proto/model/network.ts';
+import type { Distances, MemoryDelay } from '../../support/link/memory-network.ts';
+import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import type { World } from '../world.ts';
+
+/** Every packet takes the `base` delay, plus that of its route. Returns the clients' network. */
+export function connectHosts(world: World, base: MemoryDelay, network: Network): MemoryRpcNetwork {
+  const { latencyMs, jitterMs } = base;
+  const baseJitter = world.random.fork('rpc');
+  const routeJitter = world.random.fork('route jitter');
+  const delayMs = (route: Route, bytes: number): number => {
+    const nowMs = world.time.now();
+    return route.transmit(bytes, nowMs) - nowMs + route.drawDelayMs(routeJitter);
+  };
+  const peers: Distances = {
+    delayMs: (from, to, bytes) => delayMs(network.route(from, to), bytes),
+    isCut: (from, to) => network.route(from, to).state.isCut,
+  };
+  const routeOf = (from: string, to: string): Route => network.route(hostOf(from), hostOf(to));
+  const rpc = new MemoryRpcNetwork({
+    latencyMs: (from, to, bytes) =>
+      latencyMs + (jitterMs * baseJitter.below(1024)) / 1024 + delayMs(routeOf(from, to), bytes),
+    isCut: (from, to) => routeOf(from, to).state.isCut,
+  });
+  world.network.setDefaultDelay({ latencyMs, jitterMs });
+  world.network.setDistances(peers);
+  network.watch((reset) => {
+    for (const { from, to } of reset)
+      if (from !== 'client' && to !== 'client') world.network.lose(nodeId(from), nodeId(to));
+    const { hosts } = rpc;
+    for (const from of hosts)
+      for (const to of hosts) if (reset.includes(routeOf(from, to))) rpc.disconnect(from, to);
+    world.network.setDistances(peers);
+    rpc.releaseUncut();
+  });
+  return rpc;
+}
+
+/** Node 1 runs on `host-1`. Every other name is a client's. */
+function hostOf(name: string): Host {
+  return name.startsWith('host-') ? Number(name.slice('host-'.length)) : 'client';
+}
