@@ -16,7 +16,7 @@
  * |    2 | data      | id     | defined by the stream's protocol                              |
  * |    3 | credit    | 0      | up to 64 pairs of 4-byte stream id and 4-byte number of bytes |
  * |    4 | close     | id     | 1 byte: 1 closed, 2 kind not served, 3 peer not permitted     |
- * |    5 | heartbeat | 0      | none                                                          |
+ * |    5 | heartbeat | 0      | none, or two 8-byte floats: the fields of `HeartbeatTimes`    |
  * |    6 | goodbye   | 0      | none                                                          |
  *
  * A live node sends a goodbye before it drops a timed-out link. A connection that closes without
@@ -108,6 +108,26 @@ export function readCredit(header: Buffer): readonly CreditGrant[] | undefined {
 
 export const heartbeatFrame: Buffer = encodeFrameHead(frameType.heartbeat, 0, new Uint8Array(0), 0);
 export const goodbyeFrame: Buffer = encodeFrameHead(frameType.goodbye, 0, new Uint8Array(0), 0);
+
+/** Version 0.1.0 ignores a heartbeat's header, so these times need no feature level. */
+interface HeartbeatTimes {
+  /** The sender's monotonic clock. */
+  readonly sentMs: number;
+  /** The receiver's last `sentMs`, plus the time for which the sender held it. NaN if there is none. */
+  readonly echoMs: number;
+}
+
+export function encodeTimedHeartbeat({ sentMs, echoMs }: HeartbeatTimes): Buffer {
+  const header = Buffer.allocUnsafe(16);
+  header.writeDoubleBE(sentMs, 0);
+  header.writeDoubleBE(echoMs, 8);
+  return encodeFrameHead(frameType.heartbeat, 0, header, 0);
+}
+
+export function readTimedHeartbeat(header: Buffer): HeartbeatTimes | undefined {
+  if (header.length < 16) return undefined;
+  return { sentMs: header.readDoubleBE(0), echoMs: header.readDoubleBE(8) };
+}
 
 /** A framing violation. The decoder cannot be used after reporting one. */
 export type FrameError =

@@ -33,6 +33,7 @@ import { endOfTick } from '../runtime/tick.ts';
 import { DialScheduler, peerKey } from './dial-scheduler.ts';
 import { LinkSession } from './link-session.ts';
 import { createLoopbackNetwork } from './loopback-network.ts';
+import { PeerRoundTrips } from './round-trips.ts';
 import { defaultLinkTimings, type LinkTimings } from './timings.ts';
 import type { Wire, WireHandlers, WireListener, WireNetwork } from './wire.ts';
 
@@ -56,6 +57,7 @@ export function createLinkEndpoint(options: LinkEndpointOptions): LinkEndpoint {
 
 class Endpoint implements LinkEndpoint {
   readonly closedAtMs = new Map<NodeId, number>();
+  readonly roundTrips = new PeerRoundTrips((incarnation) => this.#linkCounts.has(incarnation));
   readonly #options: LinkEndpointOptions;
   readonly #timings: LinkTimings;
   readonly #dials: DialScheduler;
@@ -167,6 +169,9 @@ class Endpoint implements LinkEndpoint {
       onUp: ({ remote }, peer) => {
         this.#onLinkUp(peer, remote);
         if (dialled === undefined) this.#dials.onInboundLink(peer);
+      },
+      onRoundTrip: (peer, sampleMs) => {
+        if (peer.nodeId !== identity.nodeId) this.roundTrips.record(peer, sampleMs);
       },
       onOtherCluster: (peer) => this.#notify((watcher) => watcher.onOtherCluster?.(peer)),
       onWireClosed: (closed) => this.#sessions.delete(closed),

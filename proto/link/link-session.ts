@@ -28,6 +28,7 @@ import {
   wireVersion,
 } from './hello.ts';
 import { Outbox } from './outbox.ts';
+import { LinkEcho } from './round-trips.ts';
 import { StreamTable } from './stream-table.ts';
 import type { LinkTimings } from './timings.ts';
 import type { Wire, WireCloseReason, WireHandlers } from './wire.ts';
@@ -40,6 +41,8 @@ export interface LinkSessionOptions {
   readonly dialled: PeerAddress | undefined;
   findAcceptor(kind: LinkStreamKind): LinkAcceptor | undefined;
   onUp(session: LinkSession, peer: PeerIdentity): void;
+  /** Called for the handshake, and then a few times a second unless the peer runs version 0.1.0. */
+  onRoundTrip(peer: PeerIdentity, sampleMs: number): void;
   /** The dialled node responded but belongs to a different cluster. */
   onOtherCluster(peer: PeerIdentity): void;
   /** `detail` describes the cause for the log. */
@@ -59,6 +62,8 @@ export class LinkSession implements WireHandlers {
   /** The timeout of the current phase, or the heartbeat timer once the link is up. */
   #timer: Timer | undefined;
   #partialHello: Buffer = Buffer.alloc(0);
+  /** When this side sent its hello, until the peer's next bytes have completed that round trip. */
+  #helloSentAt: number | undefined;
   #lastReceivedAt = 0;
   #lastTimerAt = 0;
   #upSince = 0;
@@ -66,8 +71,9 @@ export class LinkSession implements WireHandlers {
 
   constructor(options: LinkSessionOptions) {
     this.#options = options;
-    const { clock, local } = options;
-    this.#outbox = new Outbox(clock, () =>
+    const { clock, local, timings } = options;
+    const echo = new LinkEcho(timings.heartbeatMs / 2);
+    this.#outbox = new Outbox(clock, echo, () =>
       this.fail('local', 'peer link send buffer limit exceeded'),
     );
     this.#streams = new StreamTable({
@@ -79,7 +85,8 @@ export class LinkSession implements WireHandlers {
     });
     this.#decoder = new FrameDecoder({
       onFrame: (type, streamId, header, payload) => {
-        if (type === frameType.heartbeat) return;
+        if (type === frameType.heartbeat)
+          return this.#reportRoundTrip(echo.receive(header, clock.now()));
         if (type === frameType.goodbye)
           return this.fail('silent', 'the peer timed out waiting for data from this node');
         const error = this.#streams.receive(type, streamId, header, payload);
@@ -139,7 +146,11 @@ export class LinkSession implements WireHandlers {
 
   onBytes(chunk: Buffer): void {
     if (this.#phase === 'handshaking') this.#receiveHello(chunk);
-    else if (this.#phase === 'up') this.#afterRead(this.#decoder.push(chunk));
+    else if (this.#phase === 'up') {
+      // A link is dialled to open a stream, so the dialling side answers a hello at once.
+      this.#timeHandshake();
+      this.#afterRead(this.#decoder.push(chunk));
+    }
   }
 
   space(): Buffer | undefined {
@@ -194,7 +205,19 @@ export class LinkSession implements WireHandlers {
   #sendHello(recipient: Hello['recipient']): void {
     const { local } = this.#options;
     const hello = { identity: local, recipient, streamCreditBytes: limits.linkStreamCreditBytes };
+    this.#helloSentAt = this.#options.clock.now();
     this.#wire?.write([encodeHello(hello)], () => {});
+  }
+
+  #timeHandshake(): void {
+    if (this.#helloSentAt === undefined) return;
+    this.#reportRoundTrip(this.#options.clock.now() - this.#helloSentAt);
+    this.#helloSentAt = undefined;
+  }
+
+  #reportRoundTrip(sampleMs: number | undefined): void {
+    if (sampleMs !== undefined && this.#peer !== undefined)
+      this.#options.onRoundTrip(this.#peer, sampleMs);
   }
 
   #receiveHello(chunk: Buffer): void {
@@ -238,6 +261,7 @@ export class LinkSession implements WireHandlers {
     }
     this.#partialHello = Buffer.alloc(0);
     this.#peer = peer;
+    if (dialled !== undefined) this.#timeHandshake();
     this.#wire?.onIdentified?.(`node ${peer.nodeId}`);
     this.#phase = 'up';
     this.#upSince = this.#lastReceivedAt = this.#lastTimerAt = this.#options.clock.now();

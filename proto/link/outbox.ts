@@ -12,6 +12,7 @@ import type { Clock } from '../runtime/clock.ts';
 import { oncePerTick, outputStages } from '../runtime/tick.ts';
 import { type CreditGrant, encodeCredit } from './frame.ts';
 import type { LinkStreamEnd, OutgoingFrame } from './link-stream.ts';
+import type { LinkEcho } from './round-trips.ts';
 import type { Wire } from './wire.ts';
 
 const targetBatchBytes = 1024 * 1024;
@@ -20,6 +21,7 @@ const noParts: readonly Uint8Array[] = [];
 
 export class Outbox {
   readonly #clock: Clock;
+  readonly #echo: LinkEcho;
   readonly #onOverflow: () => void;
   #wire: Wire | undefined;
   #isStopped = false;
@@ -35,8 +37,9 @@ export class Outbox {
   #unsentBytes = 0;
   #writtenAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(clock: Clock, onOverflow: () => void) {
+  constructor(clock: Clock, echo: LinkEcho, onOverflow: () => void) {
     this.#clock = clock;
+    this.#echo = echo;
     this.#onOverflow = onOverflow;
     this.#scheduleFlush = oncePerTick(outputStages(clock), () => this.#flush());
   }
@@ -127,6 +130,8 @@ export class Outbox {
   #takeBatch(sent: (() => void)[]): readonly Uint8Array[] {
     const parts: Uint8Array[] = this.#linkFrames;
     this.#linkFrames = [];
+    const timing = this.#echo.takeFrame(this.#clock.now());
+    if (timing !== undefined) parts.push(timing);
     if (this.#owingCredit.size > 0) parts.push(this.#takeCredit());
     let bytes = 0;
     // An `onDrain` handler may open a stream, whose data must not overtake its open frame.

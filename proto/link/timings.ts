@@ -1,6 +1,10 @@
 import { limits } from '../model/limits.ts';
 
-/** The timeouts and intervals of a peer link. */
+/**
+ * The timeouts and intervals of a peer link. They are fixed, because the first two apply before
+ * anything has been measured, and distance delays heartbeats without spacing them further apart.
+ * `dialMs` has room for TCP and TLS 1.2 at a round trip of 600 ms.
+ */
 export interface LinkTimings {
   /** Timeout for the peer's hello, counted from when the connection (including TLS) is open. */
   readonly helloMs: number;

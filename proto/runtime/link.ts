@@ -52,8 +52,24 @@ export interface LinkEndpoint {
   watch(watcher: LinkWatcher): void;
   /** When a link to each peer last closed. Those of a crashed process close one after another. */
   readonly closedAtMs: ReadonlyMap<NodeId, number>;
+  readonly roundTrips: RoundTrips;
   /** Closes every link, without hanging on unresponsive peers. */
   close(): Promise<void>;
+}
+
+/** The network's round trip to each peer, without pauses and queueing at either end. */
+export interface RoundTrips {
+  /** Known from the first handshake on, and kept while the peer is disconnected. */
+  to(node: NodeId): number | undefined;
+  /** The peers that have a link to this node, by ID. */
+  connected(): PeerRoundTrip[];
+  /** Reports a peer's round trip a few times a second, once no single stall could explain it. */
+  watch(listener: (peer: NodeId, roundTripMs: number) => void): void;
+}
+
+export interface PeerRoundTrip {
+  readonly peer: NodeId;
+  readonly roundTripMs: number;
 }
 
 export type LinkAcceptor = (stream: LinkStream, peer: PeerIdentity) => LinkStreamHandlers;

@@ -3,6 +3,7 @@ import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 /** A link endpoint for components tested without peers. Opening a stream throws. */
 export const noPeers: LinkEndpoint = {
   closedAtMs: new Map(),
+  roundTrips: { to: () => undefined, connected: () => [], watch() {} },
   listen: (_, port) => Promise.resolve(port),
   accept() {},
   open() {

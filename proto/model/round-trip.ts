@@ -1,0 +1,39 @@
+/** Estimates the round trip of a connection, for the timeouts that must follow the distance. */
+
+/** A few seconds of heartbeats. */
+const windowSize = 16;
+
+/**
+ * The shortest of the latest samples. A pause, a busy event loop or a queue can only lengthen a
+ * sample, so the shortest is the closest to the network's own delay. The estimate falls at once, and
+ * rises when a whole window has been slower.
+ */
+export class RoundTripEstimate {
+  readonly #samplesMs: number[] = [];
+  #ms: number | undefined;
+
+  /** Undefined before the first sample. */
+  get ms(): number | undefined {
+    return this.#ms;
+  }
+
+  /** False while a single stall could account for every sample. */
+  get isSettled(): boolean {
+    return this.#samplesMs.length === windowSize;
+  }
+
+  add(sampleMs: number): void {
+    if (this.isSettled) this.#samplesMs.shift();
+    this.#samplesMs.push(sampleMs);
+    this.#ms = Math.min(...this.#samplesMs);
+  }
+}
+
+/**
+ * How long the network can take to replace a connection that was reset. The other end learns of the
+ * reset in half a round trip. TCP takes one, TLS up to two, and our own handshake and the first
+ * message one and a half. The sixth is for jitter.
+ */
+export function reconnectMs(roundTripMs: number): number {
+  return 6 * roundTripMs;
+}
