@@ -109,6 +109,7 @@ export class ControllerRole {
       degradation: options.degradation,
       onActiveTimer: () => this.#resignIfSlow(options),
       fenceBatchSize: runtime.partitionsAtOnce,
+      roundTrips: endpoint.roundTrips,
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
     });
@@ -303,6 +304,8 @@ function createQuorum(
     logger,
     timing: raftTiming(electionMs, snapshots),
     slack,
+    roundTripMs: () =>
+      Math.max(0, ...state.image.voters.map((voter) => endpoint.roundTrips.to(voter.nodeId) ?? 0)),
     snapshotEveryBytes: snapshots.everyBytes,
     freeBytes: () => options.directory.fs.freeBytes(options.directory.path),
     onFatal: (error) => options.onFailure(error),

@@ -46,6 +46,8 @@ export interface QuorumOptions {
   readonly freeBytes?: () => Promise<number>;
   readonly timing: RaftTiming;
   readonly slack?: () => DiskSlack | undefined;
+  /** Returns the measured round trip to the farthest voter. */
+  readonly roundTripMs?: () => number;
   /** Take a snapshot after this many bytes of applied entries. */
   readonly snapshotEveryBytes: number;
   /** Called at most once, when the driver has failed. The process must then exit. */
@@ -194,6 +196,7 @@ export class Quorum {
       now: this.#options.clock.now(),
       random: this.#randomFraction(),
       slack: this.#options.slack?.(),
+      roundTripMs: this.#options.roundTripMs?.(),
     };
     this.#queue.push({ input, done });
     if (this.#isRunning) return;

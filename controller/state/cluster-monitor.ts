@@ -12,7 +12,12 @@ import { HighwaterError } from '../../proto/model/errors.ts';
 import type { IncarnationId, NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
-import type { LinkEndpoint, PeerAddress, PeerIdentity } from '../../proto/runtime/link.ts';
+import type {
+  LinkEndpoint,
+  PeerAddress,
+  PeerIdentity,
+  RoundTrips,
+} from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { type DegradationOptions, observeBrokers } from './core/brokers/degradation.ts';
 import { hasEnded } from './core/brokers/registration.ts';
@@ -22,6 +27,7 @@ import {
   msUntilNextExpiry,
   recordDisconnect,
   recordDisk,
+  recordRefusal,
   renewSession,
 } from './core/brokers/sessions.ts';
 import {
@@ -60,6 +66,7 @@ export interface ClusterMonitorOptions {
   readonly fenceBatchSize?: number | undefined;
   /** Called periodically while this controller is active. */
   readonly onActiveTimer?: () => void;
+  readonly roundTrips: Pick<RoundTrips, 'to'>;
   /** Dials a broker whose connection broke. */
   readonly probe: (broker: BrokerImage) => Promise<ProbeResult>;
 }
@@ -94,6 +101,7 @@ export class ClusterMonitor implements MetadataWatcher {
       ...defaultMaintenanceOptions,
       sessionMs,
       fenceBatchSize,
+      roundTripMs: (node) => options.roundTrips.to(node) ?? 0,
       degradation: options.degradation ?? defaultMaintenanceOptions.degradation,
     });
     options.stateMachine.watch(this);
@@ -139,7 +147,8 @@ export class ClusterMonitor implements MetadataWatcher {
     if (broker?.incarnationId !== incarnationId || hasEnded(broker)) return;
     if (this.#isClosed) return;
     this.#advanceSessionClock();
-    if (!isSilent) recordDisconnect(this.maintenance.sessions, nodeId, false);
+    if (!isSilent)
+      recordDisconnect(this.maintenance.sessions, nodeId, this.#options.roundTrips.to(nodeId));
     this.#armTimer();
     void this.#options.probe(broker).then((result) => this.#onProbeResult(broker, result));
   }
@@ -147,7 +156,7 @@ export class ClusterMonitor implements MetadataWatcher {
   #onProbeResult({ nodeId, brokerEpoch }: BrokerImage, result: ProbeResult): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
     if (result === 'alive') this.recordContact(nodeId, brokerEpoch);
-    else if (result === 'gone') recordDisconnect(this.maintenance.sessions, nodeId, true);
+    else if (result === 'gone') recordRefusal(this.maintenance.sessions, nodeId);
     if (result === 'gone' && this.#options.isActive()) this.#runMaintenance();
   }
 

@@ -33,6 +33,7 @@ import type * as Authority from '../sim/scenarios/authority.ts';
 import type * as Backups from '../sim/scenarios/backups.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
+import type * as Distant from '../sim/scenarios/distant-nodes.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as Mirrors from '../sim/scenarios/mirrors.ts';
@@ -144,6 +145,13 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectNeededReplicaJoins(),
     (module) => module.expectWritesRecover('the active controller', 300),
     (module) => module.expectSlowVoterSuffices(),
+  ]),
+  scenarioHarness<typeof Distant>('distance', 'test/sim/scenarios/distant-nodes.ts', [
+    (module) => module.expectKillNoticed(200),
+    (module) => module.expectUnrefusedDeathNoticed(1),
+    (module) => module.expectDistantLogWins(),
+    (module) => module.expectResetsHarmless(module.oneVoter, 140, 3),
+    (module) => module.expectResetsHarmless(module.threeVoters, 300, 12),
   ]),
   {
     name: 'lease',

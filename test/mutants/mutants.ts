@@ -9,6 +9,7 @@ import { accessMutants } from './patches/access.ts';
 import { backupMutants } from './patches/backup.ts';
 import { controllerMutants } from './patches/controller.ts';
 import { degradationMutants } from './patches/degradation.ts';
+import { distanceMutants } from './patches/distance.ts';
 import { electionMutants } from './patches/election.ts';
 import { formatMutants } from './patches/format.ts';
 import { groupMutants } from './patches/group.ts';
@@ -44,6 +45,7 @@ export const mutants: readonly Mutant[] = [
   ...raftMutants,
   ...raftStoreMutants,
   ...leaseMutants,
+  ...distanceMutants,
   ...readinessMutants,
   ...accessMutants,
   ...stateMutants,

@@ -217,14 +217,14 @@ function requestVotes(ctx: StepContext, request: PreVoteRequest | VoteRequest): 
 }
 
 /**
- * Returns when to retry a failed election: after half an election timeout on average. A new cluster
- * retries sooner, because its voters start within moments of each other.
+ * Returns when to retry a failed election: on average half an election timeout after the responses
+ * are due. A new cluster retries sooner, because its voters start within moments of each other.
  */
 function nextCampaignAt(ctx: StepContext, backoffFactor = 1): number {
   const { timing } = ctx.state;
   const meanMs =
     timing.electionMs * (isFreshlyBootstrapped(ctx.state) ? fastElectionFraction : 0.5);
-  return ctx.now + Math.ceil(backoffFactor * meanMs * (0.5 + ctx.random));
+  return ctx.now + Math.ceil(ctx.roundTripMs + backoffFactor * meanMs * (0.5 + ctx.random));
 }
 
 /** Whether this member has seen only term 1, which is reserved for the bootstrap entries. */

@@ -41,6 +41,8 @@ export type Input = InputBody & {
   /** Uniformly distributed in [0, 1). */
   readonly random: number;
   readonly slack?: DiskSlack | undefined;
+  /** The measured round trip to the farthest voter. */
+  readonly roundTripMs?: number | undefined;
 };
 
 /**

@@ -36,6 +36,7 @@ import {
   leaderState,
   patch,
   patchLeader,
+  reconnectSlackMs,
   rejectNotLeader,
   type StepContext,
   sendBeforeFlush,
@@ -88,7 +89,7 @@ export function checkQuorum(ctx: StepContext): void {
   if (role === undefined) return;
   if (
     ctx.now - quorumContactAt(ctx.state, role, ctx.now) <
-    ctx.state.timing.electionMs + ctx.slack.responseMs
+    ctx.state.timing.electionMs + reconnectSlackMs(ctx) + ctx.slack.responseMs
   )
     return;
   becomeFollower(ctx, 'majority-unreachable');

@@ -4,6 +4,7 @@
  */
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
+import { reconnectMs } from '../../../proto/model/round-trip.ts';
 import type { Effect, RaftEvent } from './effects.ts';
 import { type DiskSlack, type Input, type RequestId } from './inputs.ts';
 import type { EntryBody } from './log.ts';
@@ -17,13 +18,15 @@ export interface StepContext {
   readonly now: number;
   readonly random: number;
   readonly slack: DiskSlack;
+  readonly roundTripMs: number;
   readonly effects: Effect[];
 }
 
 const noSlack: DiskSlack = { responseMs: 0, campaignMs: 0 };
 
 export function createContext(state: RaftState, input: Input, effects: Effect[]): StepContext {
-  return { state, now: input.now, random: input.random, slack: input.slack ?? noSlack, effects };
+  const { now, random, roundTripMs = 0 } = input;
+  return { state, now, random, slack: input.slack ?? noSlack, roundTripMs, effects };
 }
 
 export function patch(ctx: StepContext, change: Partial<RaftState>): void {
@@ -86,9 +89,17 @@ export function emitEvent(ctx: StepContext, event: RaftEvent): void {
 
 /** Returns a random time between one and two election timeouts from now, plus any slack. */
 export function nextElectionAt(ctx: StepContext): number {
-  return (
-    ctx.now + Math.floor(ctx.state.timing.electionMs * (1 + ctx.random)) + ctx.slack.campaignMs
-  );
+  const timeoutMs = Math.floor(ctx.state.timing.electionMs * (1 + ctx.random));
+  return ctx.now + timeoutMs + reconnectSlackMs(ctx) + ctx.slack.campaignMs;
+}
+
+/**
+ * How much longer than the election timeout distant voters may be silent, so that a reset of their
+ * connections does not depose a healthy leader (rule B4.6). The cap limits the harm of a wrong
+ * measurement. A leader whose process has exited is replaced without this wait.
+ */
+export function reconnectSlackMs({ state, roundTripMs }: StepContext): number {
+  return Math.min(state.timing.electionMs, Math.floor(reconnectMs(roundTripMs)));
 }
 
 function pushMessage(

@@ -7,6 +7,7 @@
  */
 import type { ImageDelta } from '../../../proto/metadata/delta.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import {
   createDegradationTracker,
   type DegradationOptions,
@@ -41,14 +42,20 @@ import { decideInternalReplicas } from './reassignment.ts';
 
 export interface MaintenanceOptions {
   readonly sessionMs: number;
-  /** How long a broker has to make contact again after its connection breaks. */
+  /**
+   * How long a broker has to make contact again after its connection breaks, besides round trips.
+   * It is short because a proxy in front of a dead broker accepts connections instead of refusing them.
+   */
   readonly reconnectGraceMs: number;
-  /** How long an election with enough reports waits for better ones. */
+  /** How long an election with enough reports waits for better ones, besides round trips. */
   readonly graceMs: number;
+  /** The measured round trip to a node. */
+  readonly roundTripMs: (node: NodeId) => number;
   /** The maximum number of partitions per change when fencing a broker. */
   readonly fenceBatchSize: number;
   readonly degradation: DegradationOptions;
   readonly maxTransfers: number;
+  /** Has room for six round trips of 300 ms. Four suffice once the two brokers have a link. */
   readonly transferTimeoutMs: number;
   readonly maxReassignments: number;
   /** How often to restore preferred leaders and grow internal topics. */
@@ -74,6 +81,7 @@ export const defaultMaintenanceOptions: MaintenanceOptions = {
   sessionMs: 2000,
   reconnectGraceMs: 200,
   graceMs: 20,
+  roundTripMs: () => 0,
   fenceBatchSize: 1_000,
   degradation: { isEnabled: true, slowFlushMs: 200, afterMs: 10_000, probationMs: 30_000 },
   maxTransfers: 100,
@@ -90,7 +98,7 @@ export function createMaintenanceState(options: MaintenanceOptions): Maintenance
     sessions: createSessions({ sessionMs, reconnectGraceMs }),
     fences: createFences(options.fenceBatchSize),
     degradation: createDegradationTracker(options.degradation),
-    elections: createElectionTracker(graceMs, transfers),
+    elections: createElectionTracker(graceMs, transfers, options.roundTripMs),
     transfers,
     lastRebalanceMs: 0,
     idleImage: undefined,

@@ -1,9 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ClusterMonitor } from '../../../controller/state/cluster-monitor.ts';
-import {
-  brokerPresence,
-  recordDisconnect,
-} from '../../../controller/state/core/brokers/sessions.ts';
+import { brokerPresence, recordRefusal } from '../../../controller/state/core/brokers/sessions.ts';
 import { DecisionQueue, notActiveError } from '../../../controller/state/decision-queue.ts';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { incarnationId, nodeId, partitionNumber } from '../../../proto/model/ids.ts';
@@ -33,6 +30,7 @@ function startMonitor(sessionMs: number, quorum = { isActive: true }) {
     clock: time.clock,
     logger: silentLogger,
     sessionMs,
+    roundTrips: { to: () => 0 },
     probe: () => Promise.resolve(quorum.isActive ? 'unknown' : 'gone'),
   });
   monitor.start();
@@ -155,7 +153,7 @@ describe('ClusterMonitor', () => {
     let rejections = 0;
     // Reject proposals, as during a leadership transfer. Fencing broker 3 precedes the election.
     log.propose = (data) => (++rejections < 100 ? Promise.reject(notActiveError()) : commit(data));
-    recordDisconnect(monitor.maintenance.sessions, nodeId(3), true);
+    recordRefusal(monitor.maintenance.sessions, nodeId(3));
     await time.advance(100);
     expect(rejections).toBeLessThan(5);
     log.propose = commit;

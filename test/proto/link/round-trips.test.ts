@@ -77,7 +77,7 @@ describe('the round trip of a peer link', () => {
     const { a, b } = await link(2);
     const { roundTrips } = a.endpoint;
     await world.time.advance(5_000);
-    expect(roundTrips.connected()).toEqual([{ peer: 2, roundTripMs: expect.closeTo(2) }]);
+    expect(roundTrips.connected().map(({ peer }) => peer)).toEqual([2]);
     await world.time.complete(b.endpoint.close(), 100);
     await world.settle();
     expect([roundTrips.connected(), roundTrips.to(two)]).toEqual([[], expect.closeTo(2)]);

@@ -39,6 +39,8 @@ interface Connection {
 const firstPort = 20_000;
 
 export class MemoryNetwork {
+  /** The round trips that a new connection takes after TCP's. TLS 1.3 takes one. */
+  handshakeRoundTrips = 0;
   readonly #clock: Clock;
   readonly #random: Random;
   #delay: MemoryDelay = { latencyMs: 0.2, jitterMs: 0.1 };
@@ -179,10 +181,12 @@ export class MemoryNetwork {
     clientEnd.handle(handlers);
     this.#pruneClosed();
     this.#connections.push({ nodes: [from, target], ends: [clientEnd, serverEnd] });
-    outbound.put({
-      isForMachine: true,
-      arrive: () => this.#onConnect({ target, key, serverEnd, outbound }),
-    });
+    const connect = (roundTrips: number): void => {
+      const isHandshaking = roundTrips > 0 && this.#listeners.has(key);
+      if (!isHandshaking) return this.#onConnect({ target, key, serverEnd, outbound });
+      inbound.put({ arrive: () => outbound.put({ arrive: () => connect(roundTrips - 1) }) });
+    };
+    outbound.put({ isForMachine: true, arrive: () => connect(this.handshakeRoundTrips) });
     return clientEnd;
   }
 

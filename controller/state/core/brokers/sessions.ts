@@ -1,6 +1,7 @@
 /**
  * Broker sessions and failure detection (rule 6.8). A broken connection is a hint of failure, and
- * missing heartbeats are the proof.
+ * missing heartbeats are the proof. Only a refused connection ends a session at once. After a mere
+ * reset, the broker gets as long as a reconnection takes at its distance, within its session.
  *
  * Brokers send heartbeats to every controller, so a new active controller continues from its own
  * last contact. All times use a session clock that does not advance while this process is stalled.
@@ -14,13 +15,14 @@
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../../proto/model/offset.ts';
+import { reconnectMs } from '../../../../proto/model/round-trip.ts';
 
 /** `presumed`: the session has not expired, but this controller has had no contact yet. */
 export type Presence = 'confirmed' | 'presumed' | 'gone';
 
 export interface SessionsState {
   readonly sessionMs: number;
-  /** How long a broker has to make contact again after its connection breaks. */
+  /** How long a broker has to make contact again after its connection breaks, besides round trips. */
   readonly reconnectGraceMs: number;
   /** The session clock. */
   clockMs: number;
@@ -32,8 +34,8 @@ interface Contact {
   lastContactMs: number;
   /** False if the session was started by an expiry check instead of a message. */
   hasContact: boolean;
-  /** When the connection broke, unless there has been contact since. */
-  brokenMs: number | undefined;
+  /** When the session ends because the connection broke, unless there has been contact since. */
+  reconnectByMs: number | undefined;
   /** A reconnect was refused, so the process is gone. */
   isRefused: boolean;
   /** When the last storage stamp was issued. */
@@ -75,7 +77,7 @@ export function renewSession(
   if (contact?.brokerEpoch === brokerEpoch) {
     contact.lastContactMs = sessions.clockMs;
     contact.hasContact = true;
-    contact.brokenMs = undefined;
+    contact.reconnectByMs = undefined;
     contact.isRefused = false;
   } else if (contact === undefined || contact.brokerEpoch < brokerEpoch) {
     startSession(sessions, nodeId, brokerEpoch).hasContact = true;
@@ -94,16 +96,21 @@ export function reportedDisk(sessions: SessionsState, broker: BrokerImage): Disk
   return isLive ? sessions.contacts.get(broker.nodeId)?.disk : undefined;
 }
 
-/** The connection to a broker broke, or a new one was refused. */
+/** The connection to a broker broke. If its distance is unknown, the broker keeps its session. */
 export function recordDisconnect(
   sessions: SessionsState,
   nodeId: NodeId,
-  isRefused: boolean,
+  roundTripMs: number | undefined,
 ): void {
   const contact = sessions.contacts.get(nodeId);
-  if (contact === undefined) return;
-  contact.brokenMs ??= sessions.clockMs;
-  contact.isRefused ||= isRefused;
+  if (contact === undefined || roundTripMs === undefined) return;
+  contact.reconnectByMs ??= sessions.clockMs + sessions.reconnectGraceMs + reconnectMs(roundTripMs);
+}
+
+/** The broker's address refused a connection, or another process answered there. */
+export function recordRefusal(sessions: SessionsState, nodeId: NodeId): void {
+  const contact = sessions.contacts.get(nodeId);
+  if (contact !== undefined) contact.isRefused = true;
 }
 
 /**
@@ -154,19 +161,15 @@ export function expiredSessions(
 
 /** Returns the time until the next session would expire without further contact. */
 export function msUntilNextExpiry(
-  { clockMs, sessionMs, reconnectGraceMs, contacts }: SessionsState,
+  { clockMs, sessionMs, contacts }: SessionsState,
   image: Pick<MetadataImage, 'brokers'>,
 ): number {
   let soonestMs = Infinity;
   for (const { nodeId, state } of image.brokers.values()) {
     const contact = state === 'fenced' ? undefined : contacts.get(nodeId);
     if (contact === undefined) continue;
-    const { lastContactMs, brokenMs = Infinity } = contact;
-    soonestMs = Math.min(
-      soonestMs,
-      lastContactMs + withDriftMargin(sessionMs),
-      brokenMs + reconnectGraceMs,
-    );
+    const { lastContactMs, reconnectByMs = Infinity } = contact;
+    soonestMs = Math.min(soonestMs, lastContactMs + withDriftMargin(sessionMs), reconnectByMs);
   }
   return soonestMs - clockMs;
 }
@@ -176,12 +179,10 @@ function withDriftMargin(sessionMs: number): number {
 }
 
 function expiryReason(sessions: SessionsState, contact: Contact): string | undefined {
-  const { clockMs, sessionMs, reconnectGraceMs } = sessions;
-  if (contact.brokenMs !== undefined) {
-    if (contact.isRefused) return 'the connection was lost and the broker refused a new one';
-    if (clockMs - contact.brokenMs >= reconnectGraceMs)
-      return 'the connection was lost and the broker did not reconnect';
-  }
+  const { clockMs, sessionMs } = sessions;
+  if (contact.isRefused) return 'the connection was lost and the broker refused a new one';
+  if (clockMs >= (contact.reconnectByMs ?? Infinity))
+    return 'the connection was lost and the broker did not reconnect';
   const isSilent = clockMs - contact.lastContactMs > withDriftMargin(sessionMs);
   return isSilent ? 'no heartbeat within the session timeout' : undefined;
 }
@@ -192,7 +193,7 @@ function startSession(sessions: SessionsState, nodeId: NodeId, brokerEpoch: Brok
     brokerEpoch,
     lastContactMs: clockMs,
     hasContact: false,
-    brokenMs: undefined,
+    reconnectByMs: undefined,
     isRefused: false,
     stampedMs: clockMs,
     disk: undefined,

@@ -70,6 +70,7 @@ const graceMsPerElection = 0.1;
 export interface ElectionTracker {
   /** How long an election with enough reports waits for the other live replicas. */
   readonly graceMs: number;
+  readonly roundTripMs: (node: NodeId) => number;
   /** Brokers that lose ties. */
   readonly avoided: AvoidedBrokers;
   /** Successors that missed their grace period. Cleared when they next take over in time. */
@@ -118,9 +119,11 @@ export interface PartitionReport {
 export function createElectionTracker(
   graceMs: number,
   avoided: AvoidedBrokers = noAvoidedBrokers,
+  roundTripMs: ElectionTracker['roundTripMs'] = () => 0,
 ): ElectionTracker {
   return {
     graceMs,
+    roundTripMs,
     avoided,
     slow: new Set(),
     open: new Map(),
@@ -266,7 +269,8 @@ export function buildElectionInput(
       !hasSuitableWinner(image, partition, elections.avoided, reports));
   const graceMs = awaitsLeaderOrSuccessor([successor, election.formerLeader], live, reports)
     ? holdersGraceMs
-    : gracePeriodMs(elections, awaitsSuccessor ? successor : undefined);
+    : gracePeriodMs(elections, awaitsSuccessor ? successor : undefined) +
+      travelMs(elections, live, reports);
   return {
     replicas: preferenceOrder(image, partition, elections.avoided, election.formerLeader),
     isr: partition.isr,
@@ -292,6 +296,20 @@ function gracePeriodMs(
 ): number {
   if (awaited !== undefined) return slow.has(awaited) ? slowGraceMs : successorGraceMs;
   return Math.max(graceMs, Math.min(successorGraceMs, Math.floor(open.size * graceMsPerElection)));
+}
+
+/**
+ * How much later than a local report the missing ones can arrive. The election has to reach their
+ * brokers, perhaps through a standby controller. Without this allowance, the broker nearest to the
+ * controller would win every partition, even against a longer log.
+ */
+function travelMs(
+  { roundTripMs }: ElectionTracker,
+  live: readonly NodeId[],
+  reports: readonly ElectionReport[],
+): number {
+  const missing = live.filter((node) => !reports.some(({ nodeId }) => nodeId === node));
+  return 2 * Math.max(0, ...missing.map(roundTripMs));
 }
 
 function createOpenElection(

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
-  recordDisconnect,
+  recordRefusal,
   renewSession,
 } from '../../../../../controller/state/core/brokers/sessions.ts';
 import { recordReports } from '../../../../../controller/state/core/elections/election-tracker.ts';
@@ -18,7 +18,7 @@ function hosting(partitions: number, replicas: number[], fenceBatchSize = 2) {
   const renew = (): void => renewSession(sessions, nodeId(1), world.broker(1).brokerEpoch);
   const kill = (): void => {
     renew();
-    recordDisconnect(sessions, nodeId(1), true);
+    recordRefusal(sessions, nodeId(1));
   };
   const step = (): void =>
     world.commit(decideMaintenance(world.maintenance, world.image, world.nowMs));

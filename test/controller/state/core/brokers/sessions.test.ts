@@ -7,6 +7,7 @@ import {
   expiredSessions,
   msUntilNextExpiry,
   recordDisconnect,
+  recordRefusal,
   renewSession,
 } from '../../../../../controller/state/core/brokers/sessions.ts';
 import { nodeId } from '../../../../../proto/model/ids.ts';
@@ -43,8 +44,8 @@ describe('broker session', () => {
 
   it('expires shortly after a disconnect unless the broker makes contact again', () => {
     const { sessions, expired, world } = startSessions();
-    recordDisconnect(sessions, nodeId(2), false);
-    recordDisconnect(sessions, nodeId(3), false);
+    recordDisconnect(sessions, nodeId(2), 0);
+    recordDisconnect(sessions, nodeId(3), 0);
     advanceSessionClock(sessions, 199);
     expect(expired()).toEqual([]);
     renewSession(sessions, nodeId(3), world.broker(3).brokerEpoch);
@@ -52,9 +53,22 @@ describe('broker session', () => {
     expect(expired()).toEqual([2]);
   });
 
+  it.each([
+    ['six more round trips to reconnect', 100, 800],
+    ['no more than its timeout to reconnect', 1_000, 2_101],
+    ['its whole timeout if its distance is unknown', undefined, 2_101],
+  ])('gives a disconnected broker %s', (_, roundTripMs, endMs) => {
+    const { sessions, expired } = startSessions();
+    recordDisconnect(sessions, nodeId(2), roundTripMs);
+    advanceSessionClock(sessions, endMs - 1);
+    expect(expired()).toEqual([]);
+    advanceSessionClock(sessions, 1);
+    expect(expired()).toContain(2);
+  });
+
   it('expires immediately when a reconnect is refused', () => {
     const { sessions, expired } = startSessions();
-    recordDisconnect(sessions, nodeId(2), true);
+    recordRefusal(sessions, nodeId(2));
     expect(expired()).toEqual([2]);
   });
 
@@ -95,9 +109,9 @@ describe('broker session', () => {
     advanceSessionClock(sessions, 5000);
     expect(live()).toEqual([]);
     renewAll();
-    recordDisconnect(sessions, nodeId(2), false);
+    recordDisconnect(sessions, nodeId(2), 0);
     expect(live()).toEqual([1, 2, 3]);
-    recordDisconnect(sessions, nodeId(3), true);
+    recordRefusal(sessions, nodeId(3));
     expect(live()).toEqual([1, 2]);
     advanceSessionClock(sessions, 1999);
     expect(live()).toEqual([1]);
@@ -114,7 +128,7 @@ describe('broker session', () => {
 
   it('is unaffected by a disconnect of the previous incarnation', () => {
     const { sessions, expired, world } = startSessions();
-    recordDisconnect(sessions, nodeId(2), true);
+    recordRefusal(sessions, nodeId(2));
     world.restart(2, 2);
     expect(expired()).toEqual([]);
   });
@@ -122,16 +136,16 @@ describe('broker session', () => {
   it('allows time to reconnect again once a broker that refused a connection is back', () => {
     const { sessions, renewAll, expired } = startSessions();
     advanceSessionClock(sessions, 1000);
-    recordDisconnect(sessions, nodeId(2), true);
+    recordRefusal(sessions, nodeId(2));
     renewAll();
-    recordDisconnect(sessions, nodeId(2), false);
+    recordDisconnect(sessions, nodeId(2), 0);
     expect(expired()).toEqual([]);
   });
 
   it('determines the next expiry time unless its broker is fenced', () => {
     const { sessions, world } = startSessions();
     advanceSessionClock(sessions, 100);
-    recordDisconnect(sessions, nodeId(2), false);
+    recordDisconnect(sessions, nodeId(2), 0);
     expect(msUntilNextExpiry(sessions, world.image)).toBe(200);
     world.heartbeat(2, { diskFailing: true });
     expect(msUntilNextExpiry(sessions, world.image)).toBe(2000);

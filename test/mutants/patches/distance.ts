@@ -1,0 +1,57 @@
+/** Mutants of the timeouts that follow the measured round trip. */
+import type { Mutant } from '../patch.ts';
+
+const sessions = 'controller/state/core/brokers/sessions.ts';
+
+export const distanceMutants: readonly Mutant[] = [
+  {
+    name: 'distance/fixed-reconnect-grace',
+    rule: '6.8',
+    breaks: 'A distant broker gets no more time to reconnect than a near one.',
+    patches: [{ file: sessions, find: '+ reconnectMs(roundTripMs)', replace: '' }],
+  },
+  {
+    name: 'distance/wait-despite-refusal',
+    rule: '6.8',
+    breaks: 'A broker that refuses connections gets time to reconnect.',
+    patches: [{ file: sessions, find: 'contact.isRefused = true', replace: 'void 0' }],
+  },
+  {
+    name: 'distance/wait-out-session-after-close',
+    rule: '6.8',
+    breaks: 'A dead broker behind a proxy keeps its whole session.',
+    patches: [{ file: sessions, find: '+ reconnectMs(roundTripMs)', replace: '+ Infinity' }],
+  },
+  {
+    name: 'distance/step-down-during-reconnect',
+    rule: 'B4.6',
+    breaks: 'The quorum leader steps down while its connections are being replaced.',
+    patches: [
+      { file: 'controller/raft/core/leader.ts', find: '+ reconnectSlackMs(ctx)', replace: '' },
+    ],
+  },
+  {
+    name: 'distance/campaign-during-reconnect',
+    rule: 'B4.6',
+    breaks: 'A voter campaigns while its connection to the leader is being replaced.',
+    patches: [
+      {
+        file: 'controller/raft/core/step-context.ts',
+        find: '+ reconnectSlackMs(ctx)',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'distance/elect-nearest-replica',
+    rule: '6.5',
+    breaks: 'An election does not wait for the report of a distant replica.',
+    patches: [
+      {
+        file: 'controller/state/core/elections/election-tracker.ts',
+        find: '+ travelMs(elections, live, reports)',
+        replace: '',
+      },
+    ],
+  },
+];

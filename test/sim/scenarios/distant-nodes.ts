@@ -1,0 +1,138 @@
+/** Scenarios in which healthy nodes are far apart, with the default timeouts (rules 6.8, B4.6). */
+import { deepStrictEqual, ok, strictEqual } from 'node:assert';
+import { nodeId } from '../../../proto/model/ids.ts';
+import type { ClusterSwarm } from '../cluster/swarm.ts';
+import { connectClient, createCluster } from './setup.ts';
+
+const both = 'broker,controller';
+export const threeVoters = [both, both, both] as const;
+export const oneVoter = ['controller', 'broker', 'broker', 'broker'] as const;
+
+/** Starts nodes that are all `roundTripMs` apart and use TLS, and a client next to them. */
+export async function startDistant(roles: ClusterSwarm['roles'], roundTripMs: number) {
+  const timeouts = { sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 };
+  const { world, cluster } = createCluster(roles, timeouts);
+  const { time, network } = world;
+  const setRoundTrip = (a: number, b: number, ms: number): void => {
+    const delay = { latencyMs: ms / 2, jitterMs: ms / 20 };
+    network.setDelay(nodeId(a), nodeId(b), delay);
+    network.setDelay(nodeId(b), nodeId(a), delay);
+  };
+  const ids = cluster.nodes.map(({ id }) => id);
+  const pairs = ids.flatMap((a) => ids.filter((b) => a < b).map((b) => [a, b] as const));
+  for (const [a, b] of pairs) setRoundTrip(a, b, roundTripMs);
+  network.handshakeRoundTrips = 1;
+  for (const node of cluster.nodes) node.start();
+  const isActive = (id: number) => cluster.image.brokers.get(nodeId(id))?.state === 'active';
+  const hasFormed = () => cluster.brokers.every(({ id }) => isActive(id));
+  ok(await time.runUntil(hasFormed, 20_000), 'the cluster did not form');
+  const run = <Value>(promise: Promise<Value>) => time.complete(promise, 60_000);
+  const client = await run(connectClient(cluster));
+  /** The time until `condition` holds. */
+  const timeUntil = async (condition: () => boolean): Promise<number> => {
+    const startMs = time.now();
+    ok(await time.runUntil(condition, 30_000), `not within 30 s: ${String(condition)}`);
+    return time.now() - startMs;
+  };
+  const leader = () => cluster.partitions().find(({ topic }) => topic.name === 't')?.state.leader;
+  return { world, cluster, client, run, pairs, setRoundTrip, isActive, timeUntil, leader };
+}
+
+/** Resets the links of each node in turn, and then all links, while a group reads what is written. */
+export async function expectResetsHarmless(
+  roles: ClusterSwarm['roles'],
+  roundTripMs: number,
+  resets: number,
+): Promise<void> {
+  const { world, cluster, client, run, pairs, timeUntil } = await startDistant(roles, roundTripMs);
+  await run(client.admin.createTopic({ name: 't', partitions: 3, replicationFactor: 3 }));
+  let [written, read] = [0, 0];
+  void client.consumer({ group: 'g', topics: ['t'], from: 'earliest' }).run(() => void read++);
+  const producer = client.producer({ acks: 'all' });
+  const write = async (): Promise<void> => {
+    await producer.send({ topic: 't', partition: written++ % 3, value: 'v' });
+  };
+  await run(write());
+  await timeUntil(() => read === 1);
+  const harms = ['broker-fenced', 'broker-degraded', 'quorum-campaign', 'isr-shrink-proposed'];
+  const observe = async () => ({
+    ...Object.fromEntries(harms.map((event) => [event, world.reached.get(event) ?? 0])),
+    generation: (await run(client.groups.describe('g'))).generation,
+  });
+  const before = await observe();
+
+  for (let reset = 0; reset < resets; reset++) {
+    const victim = cluster.nodes[reset % (roles.length + 1)]?.id;
+    const writes = [write()];
+    // Vary the phase of the heartbeats.
+    await world.time.advance(world.random.below(400));
+    for (const [a, b] of pairs) if ([a, b].includes(victim ?? a)) world.network.lose(a, b);
+    writes.push(write(), write());
+    await world.time.advance(3_000);
+    await run(Promise.all(writes));
+  }
+  await timeUntil(() => read === written);
+  deepStrictEqual(await observe(), before, `6.8 resets at ${roundTripMs} ms harmed healthy nodes`);
+}
+
+/** A killed process refuses connections, which ends its session without any wait. */
+export async function expectKillNoticed(roundTripMs: number): Promise<void> {
+  const { cluster, isActive, timeUntil } = await startDistant(oneVoter, roundTripMs);
+  cluster.node(2)?.kill();
+  const tookMs = await timeUntil(() => !isActive(2));
+  ok(tookMs < 2 * roundTripMs + 10, `6.8 a killed broker was fenced only after ${tookMs} ms`);
+}
+
+/** The links close, but nothing refuses a new connection, as when a proxy outlives the broker. */
+export async function expectUnrefusedDeathNoticed(roundTripMs: number): Promise<void> {
+  const { world, cluster, isActive, timeUntil } = await startDistant(oneVoter, roundTripMs);
+  world.network.lose(nodeId(1), nodeId(2));
+  await world.time.advance(0.6 * roundTripMs);
+  cluster.node(2)?.losePower();
+  const tookMs = await timeUntil(() => !isActive(2));
+  ok(tookMs < 210 + 7 * roundTripMs, `6.8 a dead broker was fenced only after ${tookMs} ms`);
+}
+
+/** Broker 3 alone has copied the last write, and is farther from the controller than broker 4. */
+export async function expectDistantLogWins(): Promise<void> {
+  const scene = await startDistant(oneVoter, 2);
+  const { world, cluster, client, run, leader } = scene;
+  scene.setRoundTrip(1, 3, 200);
+  await run(client.admin.createTopic({ name: 't', assignment: [[2, 4, 3]] }));
+  await run(client.producer({ acks: 'all' }).send({ topic: 't', value: 'everywhere' }));
+  await world.time.advance(10_000);
+  world.network.cut(nodeId(2), nodeId(4));
+  await run(client.producer({ acks: 'leader' }).send({ topic: 't', value: 'on two' }));
+  await world.time.advance(20);
+  cluster.node(2)?.losePower();
+  await scene.timeUntil(() => ![2, undefined].includes(leader()));
+  strictEqual(leader(), 3, '6.5 the election did not wait for the longer log');
+}
+
+/** Two neighbours hand over a busy partition, through a quorum that is far from both. */
+export async function expectTransferSucceeds(roundTripMs: number): Promise<void> {
+  const roles = ['controller', 'controller', 'controller', 'broker', 'broker'] as const;
+  const scene = await startDistant(roles, roundTripMs);
+  const { world, client, run, leader } = scene;
+  scene.setRoundTrip(4, 5, 2);
+  await run(client.admin.createTopic({ name: 't', assignment: [[4, 5]] }));
+  const producer = client.producer({ acks: 'leader' });
+  const write = (): void => {
+    void producer.send({ topic: 't', value: 'v' });
+    world.time.clock.after(20, write);
+  };
+  write();
+  for (const [index, successor] of [5, 4, 5, 4].entries()) {
+    await world.time.advance(2_000);
+    const elected = client.admin.electLeader({ topic: 't', partition: 0 }, { leader: successor });
+    // The transfer has to queue behind other changes.
+    for (let other = 0; other < 10; other++) {
+      void client.admin.alterTopic('t', { 'retention.ms': 1e9 + 10 * index + other });
+      await world.time.advance(roundTripMs / 2);
+    }
+    await run(elected);
+    await scene.timeUntil(() => leader() !== undefined);
+    await world.time.advance(2_000);
+    strictEqual(leader(), successor, `6.5 transfer ${index + 1} failed at ${roundTripMs} ms`);
+  }
+}
