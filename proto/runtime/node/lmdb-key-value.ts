@@ -21,6 +21,7 @@ import {
   openSync,
   renameSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -38,7 +39,7 @@ import {
   type KeyValueOpener,
   type KeyValueStore,
 } from '../key-value.ts';
-import { checkDataFile } from './lmdb-validation.ts';
+import { corruptDataFile, readDataFile } from './lmdb-validation.ts';
 
 interface LmdbOptions {
   readonly clock: Clock;
@@ -61,7 +62,7 @@ export function lmdbKeyValueOpener(options: LmdbOptions): KeyValueOpener {
     open: async (directory, { durability, tables }) => {
       await Promise.resolve();
       try {
-        const environment = await openEnvironment(directory, durability, tables.length);
+        const environment = await openEnvironment(directory, durability, tables);
         const opened = new Map(tables.map((name) => [name, openTable(environment, name)]));
         // Make the directory entries of new files durable too.
         syncPath(directory);
@@ -283,29 +284,50 @@ const lockHeaderBytes = 4096;
 async function openEnvironment(
   directory: string,
   durability: KeyValueDurability,
-  tableCount: number,
+  tables: readonly string[],
 ): Promise<RootDatabase> {
   const path = join(directory, dataFile);
   mkdirSync(directory, { recursive: true, mode: 0o700 });
+  const isNew = (statSync(path, { throwIfNoEntry: false })?.size ?? 0) === 0;
   // Preallocate the lock file. LMDB maps it, and on a full disk a write to an unallocated page
   // would kill the process with a signal.
-  if (!existsSync(path)) writeFileSync(`${path}-lock`, Buffer.alloc(lockHeaderBytes));
-  if (!existsSync(path) && durability === 'synced') await createAtomically(directory);
-  checkDataFile(path);
-  return openFile(path, durability, tableCount);
+  if (isNew || !existsSync(`${path}-lock`))
+    writeFileSync(`${path}-lock`, Buffer.alloc(lockHeaderBytes));
+  if (!isNew) await checkFile(directory, tables);
+  else if (durability === 'synced') await replaceFile(directory, []);
+  return openFile(path, durability, tables.length);
+}
+
+/** Throws CORRUPT_LOG if the file has lost rows. Rewrites it if it is damaged in any other way. */
+async function checkFile(directory: string, tables: readonly string[]): Promise<void> {
+  const path = join(directory, dataFile);
+  const { tables: found, isUsable } = readDataFile(path);
+  // A table with a damaged name would look empty.
+  const hasUnknown = found.some((name) => !tables.includes(name));
+  if (hasUnknown && tables.some((name) => !found.includes(name))) throw corruptDataFile(path);
+  if (!isUsable) await replaceFile(directory, found);
 }
 
 /**
- * Creates the data file under a temporary name and renames it once it is durable. LMDB writes the
- * header without flushing, so a full disk or power loss could leave a partial header that is
- * indistinguishable from corruption.
+ * Writes a new data file with the rows that the old one has in `tables`, and renames it into place
+ * once it is durable. LMDB writes the header without flushing, so a full disk or power loss could
+ * leave a partial header that is indistinguishable from corruption.
  */
-async function createAtomically(directory: string): Promise<void> {
+async function replaceFile(directory: string, tables: readonly string[]): Promise<void> {
   const path = join(directory, dataFile);
   const temporary = join(directory, `new-${dataFile}`);
   rmSync(temporary, { force: true });
   renameSync(`${path}-lock`, `${temporary}-lock`);
-  await openFile(temporary, 'synced', 0).close();
+  const environment = openFile(temporary, 'synced', tables.length);
+  try {
+    const copies = new Map(tables.map((name) => [name, openTable(environment, name)]));
+    if (tables.length > 0)
+      environment.transactionSync(() =>
+        readDataFile(path, (table, key, value) => copies.get(table)?.putSync(key, value)),
+      );
+  } finally {
+    await environment.close();
+  }
   syncPath(temporary);
   renameSync(`${temporary}-lock`, `${path}-lock`);
   renameSync(temporary, path);

@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import {
   closeSync,
   openSync,
+  readFileSync,
   rmSync,
   statSync,
   truncateSync,
@@ -10,8 +11,11 @@ import {
 } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, type TestContext, test } from 'vitest';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
+import type { KeyValueChange } from '../../../../proto/runtime/key-value.ts';
 import { lmdbKeyValueOpener } from '../../../../proto/runtime/node/lmdb-key-value.ts';
+import { readDataFile } from '../../../../proto/runtime/node/lmdb-validation.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { codeOf, keyValueConformance, putOf } from '../key-value.conformance.ts';
 import { scratch } from './scratch.ts';
 
@@ -85,6 +89,44 @@ describe('LMDB file validation', () => {
   ])('throws an error with the path, instead of crashing, if the file %s', async (_, damage) => {
     damage();
     await expect(open()).rejects.toThrow(`${path} is truncated or corrupt`);
+  });
+
+  /** Replaces every occurrence, since free pages hold old copies. */
+  function replaceText(text: string, replacement: string): void {
+    writeFileSync(path, readFileSync(path, 'latin1').replaceAll(text, replacement), 'latin1');
+  }
+
+  it('finds every row after a damaged key has broken their order', async () => {
+    replaceText('key 12', 'zey 12');
+    const store = await open();
+    const keys = Array.from({ length: 20 }, (_, n) => (n === 12 ? 'zey 12' : `key ${n}`));
+    expect(keys.filter((key) => store.get('state', Buffer.from(key)) === undefined)).toEqual([]);
+    await store.close();
+    expect(readDataFile(path).isUsable).toBe(true);
+  });
+
+  it('does not take a table with a damaged name for an empty one', async () => {
+    replaceText('state', 'stave');
+    await expect(open()).rejects.toThrow(`${path} is truncated or corrupt`);
+  });
+
+  it('finds nothing wrong after random changes', { tags: 'slow' }, async () => {
+    const random = new SeededRandom(1);
+    const keyOf = () => Buffer.from(`${random.below(3_000)}`.padEnd(4 + random.below(2), '.'));
+    const draw = (): KeyValueChange => {
+      const [key, kind] = [keyOf(), random.below(200)];
+      if (kind === 0) return { table: 'state', key, removeTo: keyOf() };
+      const value = Buffer.alloc(random.below(kind < 20 ? 30_000 : 200));
+      return { table: 'state', key, value: kind > 150 ? undefined : value };
+    };
+    for (let life = 0; life < 10; life++) {
+      const store = await open();
+      for (let commit = 0; commit < 20; commit++) {
+        await store.commit(Array.from({ length: 1 + random.below(200) }, draw));
+        expect(readDataFile(path).isUsable).toBe(true);
+      }
+      await store.close();
+    }
   });
 });
 
