@@ -3,10 +3,11 @@
  * formatted, the bootstrap proposal, and whether the controller has ever stored Raft state.
  */
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { HighwaterError } from '../../proto/model/errors.ts';
 import { clusterId, nodeId, type StorageId, storageId } from '../../proto/model/ids.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { type CheckedContent, readCheckedFile, writeCheckedFile } from '../storage/checked-file.ts';
+import { damagedFile } from '../storage/damaged-file.ts';
 import { type DataDirectory, directoryFormat } from '../storage/data-directory.ts';
 
 /** Returns the directory's storage ID. A new one is made durable before any peer can see it. */
@@ -67,10 +68,10 @@ export async function hadRaftState({
 }
 
 export function raftStateLostError(path: string): HighwaterError {
-  return new HighwaterError(
-    'CORRUPT_LOG',
-    `${path}/meta has lost this controller's Raft state and the metadata of its logs. Restore it, ` +
-      'or move the data directory away, start with an empty one and add the node as a new voter with "highwater cluster replace"',
+  return damagedFile(
+    `${path}/meta`,
+    "has lost this controller's Raft state and the metadata of its logs",
+    'Restore it, or move the data directory away, start with an empty one and add the node as a new voter with "highwater cluster replace"',
   );
 }
 

@@ -141,6 +141,16 @@ export class ClusterMember {
     return this.#catchUp?.reasons() ?? [];
   }
 
+  /**
+   * Has the controllers record that the data directory has moved on. An older copy of it, which
+   * would deny having had the logs created since, then makes every replica suspect (rule B5.10).
+   */
+  advanceStorageStamp(): void {
+    this.#registration
+      .advanceStorageStamp()
+      .catch((error: unknown) => this.#options.onFailure(error));
+  }
+
   close(): void {
     this.#metadata.close();
     this.membership.close();

@@ -9,6 +9,7 @@ import type { NamedAddress } from '../../proto/model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../../proto/model/offset.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import { parseObject } from '../storage/checked-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 
@@ -39,7 +40,7 @@ export interface AdvertisedAddresses {
 interface SavedState {
   /** The broker epoch that was granted last. */
   readonly epoch: number | null;
-  /** A counter issued by the controller, which reveals a data directory restored from a backup. */
+  /** A counter that the controllers remember, which reveals a data directory restored from a backup. */
   readonly stamp: number;
   /** The boot in which `epoch` was granted. */
   readonly bootId: string;
@@ -59,11 +60,11 @@ export class Registration {
 
   constructor(options: RegistrationOptions) {
     this.#options = options;
-    const bytes = options.logs.storageStamp;
-    this.#saved =
-      bytes === undefined
-        ? { epoch: null, stamp: 0, bootId: '' }
-        : (JSON.parse(bytes.toString()) as SavedState);
+    this.#saved = parseSavedState(options.logs.storageStamp) ?? {
+      epoch: null,
+      stamp: 0,
+      bootId: '',
+    };
     this.#latest = this.#saved;
   }
 
@@ -124,7 +125,11 @@ export class Registration {
   }
 
   async saveStorageStamp(stamp: number): Promise<void> {
-    if (stamp > this.#saved.stamp) await this.#save({ stamp });
+    if (stamp > this.#latest.stamp) await this.#save({ stamp });
+  }
+
+  advanceStorageStamp(): Promise<void> {
+    return this.saveStorageStamp(this.#latest.stamp + 1);
   }
 
   async saveMovedVoters(movedVoters: readonly PeerAddress[]): Promise<void> {
@@ -167,4 +172,13 @@ export class Registration {
     await this.#options.logs.renewStorageStamp(Buffer.from(JSON.stringify(state)));
     this.#saved = state;
   }
+}
+
+/** Undefined if the value is absent or unreadable. The controller then takes the directory for an old copy. */
+function parseSavedState(bytes: Buffer | undefined): SavedState | undefined {
+  const state = bytes && parseObject(bytes.toString());
+  const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
+  const isValid =
+    isCount(state?.['stamp']) && (state?.['epoch'] === null || isCount(state?.['epoch']));
+  return isValid ? (state as unknown as SavedState) : undefined;
 }

@@ -466,6 +466,7 @@ export class BrokerRole {
       logger: runtime.logger,
       refreshBatchSize: runtime.partitionsAtOnce,
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
+      onLogsCreated: () => this.#cluster.advanceStorageStamp(),
     });
     const opened = this.#replicaManager.start(image);
     this.metadata.publish();

@@ -3,7 +3,7 @@ import { noCluster } from '../../proto/link/hello.ts';
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { featureLevels, hasLevel2 } from '../../proto/model/feature-levels.ts';
 import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
 import {
   type ClusterId,
@@ -31,7 +31,7 @@ import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
 import { type NodeComponents, NodeHttp } from './node-http.ts';
 import type { NodeRuntime } from './node-runtime.ts';
-import { openStores, type Stores } from './stores.ts';
+import { addChecksums, openStores, type Stores } from './stores.ts';
 
 export interface RunningNode extends NodeComponents {
   /** `host:port` of each listener. `grpc` is empty on a controller-only node. */
@@ -101,6 +101,8 @@ class NodeLifecycle {
   #http: NodeHttp | undefined;
   #controller: ControllerRole | undefined;
   #broker: BrokerRole | undefined;
+  /** The conversion of the data directory, while it runs. */
+  #converting: Promise<void> | undefined;
 
   constructor(config: NodeConfig, runtime: NodeRuntime) {
     this.#config = config;
@@ -155,6 +157,7 @@ class NodeLifecycle {
     const listeners = await this.#openNamedListeners();
     // A node without a broker still serves the web console, whose sessions must end on revocation.
     if (this.#broker === undefined) this.#controller?.watchImage(() => access.onMetadataChanged());
+    this.#convertAtLevel2(directory, this.#stores);
     const peerPort = await endpoint.listen(peerListen.host, peerListen.port);
     const peers = config.advertisedPeerListen ?? { host: peerListen.host, port: peerPort };
 
@@ -222,6 +225,18 @@ class NodeLifecycle {
   #currentImage(): MetadataImage {
     if (this.#broker !== undefined) return this.#broker.metadata.image;
     return this.#controller?.readiness().length === 0 ? this.#controller.image : emptyImage;
+  }
+
+  #convertAtLevel2(directory: DataDirectory, { meta }: Stores): void {
+    const onImage = (): void => {
+      const { featureLevel } = (this.#broker ?? this.#controller)?.image ?? emptyImage;
+      if (meta.hasChecksums || !hasLevel2(featureLevel) || this.#converting !== undefined) return;
+      this.#converting = addChecksums(directory, meta).then(() => {
+        this.#converting = undefined;
+      }, this.#fail);
+    };
+    if (this.#broker === undefined) this.#controller?.watchImage(onImage);
+    else this.#broker.metadata.watch(onImage);
   }
 
   #createEndpoint(storageId: StorageId, clusterId: ClusterId): LinkEndpoint {
@@ -328,6 +343,7 @@ class NodeLifecycle {
     await this.#rpc?.stop(responseDrainMs);
     await this.#controller?.stop();
     this.#runtime.inspectionWorker?.cancelAll();
+    await this.#converting;
     await this.#stores?.logs.close({ brokerEpoch });
     await this.#release();
     logger.info('node-stopped', 'Shut down cleanly.');
@@ -344,6 +360,7 @@ class NodeLifecycle {
     this.#runtime.objectStore?.close();
     await this.#http?.close();
     await this.#endpoint?.close();
+    await this.#converting;
     await this.#stores?.meta.close();
     await this.#stores?.index.close();
     await this.#runtime.objectStore?.settled();

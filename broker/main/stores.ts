@@ -1,16 +1,18 @@
 /** Opens a node's storage: the durable meta store, the rebuildable index store and the logs. */
-import { quorumTables } from '../../controller/raft/store-rows.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
-import type { KeyValueOpener, KeyValueStore } from '../../proto/runtime/key-value.ts';
+import { FileSystemError } from '../../proto/runtime/file-system.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
+import { hadRaftState, raftStateLostError } from '../cluster/bootstrap-file.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { topicLogConfig } from '../replication/partition-metadata.ts';
+import type { ChecksummedStore } from '../storage/checksummed-store.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
-import { logTables } from '../storage/log-store.ts';
+import { savedJournalFloor } from '../storage/log-store.ts';
 import { openIndexStore } from '../storage/segment/index-store.ts';
+import { openMetaStore } from './meta-store.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 import { shareMemory } from './resource-limits.ts';
 
@@ -24,7 +26,7 @@ export interface StoresOptions {
 }
 
 export interface Stores {
-  readonly meta: KeyValueStore;
+  readonly meta: ChecksummedStore;
   readonly index: KeyValueStore;
   readonly logs: LogDirectory;
 }
@@ -36,7 +38,11 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   const { keyValue, clock, logger } = runtime;
   // A crash leaves the space reservation behind. On a full disk, recovery needs that space.
   await directory.releaseShutdownSpace();
-  const meta = await openMeta(keyValue, directory.path);
+  const meta = await openMetaStore(keyValue, directory.path, logger);
+  await checkNotOlder(directory, meta).catch(async (caught: unknown) => {
+    await meta.close();
+    throw caught;
+  });
   if (directory.cleanShutdown === undefined) await keyValue.wipe(`${directory.path}/index`);
   const index = await openIndexStore(keyValue, `${directory.path}/index`);
   // Do this after opening the stores, so that failing to open one keeps the clean shutdown marker.
@@ -49,6 +55,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
     expiryTime: () => options.time.confirmed(),
     logger,
     meta,
+    isMetaUnchecked: !meta.hasChecksums,
     index,
     limits: {
       reserveBytes: config.diskReserveBytes,
@@ -72,15 +79,28 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   return { meta, index, logs };
 }
 
-/** The meta store cannot be rebuilt locally, so a corruption error explains how to recover. */
-async function openMeta(keyValue: KeyValueOpener, path: string): Promise<KeyValueStore> {
-  const tables = [...logTables, ...quorumTables];
+/**
+ * Converts the directory to the format of feature level 2. The format number rises first, so that no
+ * version that would change rows without their checksums can open the store. If the disk is full or
+ * the node crashes, the next call continues.
+ */
+export async function addChecksums(
+  directory: DataDirectory,
+  meta: ChecksummedStore,
+): Promise<void> {
   try {
-    return await keyValue.open(`${path}/meta`, { durability: 'synced', tables });
+    await directory.raiseFormat();
   } catch (caught) {
-    const error = HighwaterError.from(caught);
-    if (error.code !== 'CORRUPT_LOG') throw caught;
-    const advice = `Back up ${path}, then follow the procedure for replacing a disk (docs/operations/replace-a-disk.md).`;
-    throw new HighwaterError('CORRUPT_LOG', `${error.message}. ${advice}`, { cause: caught });
+    if (caught instanceof FileSystemError && caught.isFull) return;
+    throw caught;
   }
+  await meta.saveChecksums();
+}
+
+/** Refuses an emptied or older store before recovery changes any log on its word. */
+async function checkNotOlder(directory: DataDirectory, meta: KeyValueStore): Promise<void> {
+  const floor = savedJournalFloor(meta);
+  if (floor === undefined && (await hadRaftState(directory)))
+    throw raftStateLostError(directory.path);
+  await directory.checkCleanShutdown(floor);
 }

@@ -115,6 +115,8 @@ export class LogMaintenance {
     this.#every(diskCheckMs, () => this.#checkDiskSpace());
     this.#every(healthCheckMs, () => this.#isDiskFull && this.#runTask(this.#diskFullRetention));
     this.#every(healthCheckMs, () => this.#reopenRecovered());
+    const { logs } = this.#options;
+    this.#every(healthCheckMs, () => logs.quarantined > 0 && logs.countQuarantined());
     this.#every(deletionCheckMs, () => this.#reopenForDeletions());
     this.#every(healthCheckMs, () => this.#runTask(this.#urgentScrub, this.#unhealthyReplicas()));
     const throttle = this.#scrubThrottle;

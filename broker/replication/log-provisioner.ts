@@ -8,7 +8,7 @@ import { logName } from '../storage/log-key.ts';
 import type { ReplicaNode } from './partition-driver.ts';
 
 /**
- * Creates, deletes and quarantines log directories on behalf of the `ReplicaManager`.
+ * Deletes and quarantines log directories on behalf of the `ReplicaManager`.
  *
  * A log is deleted after its topic was deleted or its replica reassigned. A log that the metadata
  * merely does not mention is quarantined instead (rule B3.17). If the partition is assigned here
@@ -63,19 +63,6 @@ export class LogProvisioner {
       if (!isStopped() && (await hitsFullDisk(this.#quarantine(key)))) blocked.push(key);
     this.#markQuarantining(blocked);
     if (blocked.length > 0) void this.#quarantineWithRetries(blocked, blocked);
-  }
-
-  /** Creates logs. If a full disk keeps a stray directory in the way, that log is retried later. */
-  async create(keys: readonly TopicIdPartition[]): Promise<void> {
-    const { logs, node } = this.#options;
-    const strays = new Set(logs.strays);
-    const free = keys.filter((key) => !strays.has(logName(key)));
-    if (free.length > 0) await logs.create(free);
-    const blocked: TopicIdPartition[] = [];
-    for (const key of keys)
-      if (strays.has(logName(key)) && (await hitsFullDisk(logs.create([key])))) blocked.push(key);
-    this.#markQuarantining(blocked);
-    if (blocked.length > 0) node.clock.after(diskFullRetryMs, () => this.#release(blocked));
   }
 
   /**

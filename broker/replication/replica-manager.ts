@@ -40,6 +40,7 @@ export interface ReplicaManagerOptions
   readonly logs: LogDirectory;
   readonly logger: Logger;
   readonly tiers?: RemoteTiers;
+  onLogsCreated?(): void;
 }
 
 /** Connects the replicas of tiered topics to remote storage. */
@@ -106,11 +107,10 @@ export class ReplicaManager {
     this.#image = image;
     this.#former.addEarlierProcess(image, this.#options.nodeId);
     const assigned = Array.from(partitionsOn(image, this.#options.nodeId), partitionIdOf);
-    const quarantined = this.#provisioner.quarantineUnassigned(
-      assigned,
-      () => this.#image === undefined,
-    );
-    const opened = quarantined.then(() => this.#open(assigned));
+    const opened = this.#provisioner
+      .quarantineUnassigned(assigned, () => this.#image === undefined)
+      .then(() => this.#options.logs.replaceLost(assigned))
+      .then(() => this.#open(assigned));
     // Shutdown must wait for this like any other task before it closes the logs.
     this.#work = opened.catch(() => undefined);
     await opened;
@@ -309,7 +309,10 @@ export class ReplicaManager {
   async #open(keys: readonly TopicIdPartition[]): Promise<void> {
     const { logs } = this.#options;
     const missing = keys.filter((key) => this.#assignment(key) && logs.get(key) === undefined);
-    if (missing.length > 0) await this.#provisioner.create(missing);
+    if (missing.length > 0) {
+      await logs.create(missing);
+      this.#options.onLogsCreated?.();
+    }
     const lane = schedulerOf(this.#options.node.clock).background;
     for (const key of keys) {
       if (lane.mustYield(100)) await lane.yield();

@@ -2,10 +2,10 @@
  * Small JSON files with a trailing checksum. They are replaced atomically, by syncing a temporary
  * file and renaming it, so a crash leaves either the old or the new version (rule B5.6).
  */
-import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { type FileSystem, writeAll } from '../../proto/runtime/file-system.ts';
+import { damagedFile } from './damaged-file.ts';
 
 /** A larger file cannot be one of ours, and is rejected unread. */
 const maxFileBytes = 64 * 1024;
@@ -34,20 +34,22 @@ export async function writeCheckedFile(
   await fs.syncDirectory(location.directory);
 }
 
-/** Returns undefined if the file does not exist, and throws CORRUPT_LOG if it is corrupt. */
+/** Returns undefined if the file does not exist, and throws CORRUPT_LOG, with `fix`, if it is corrupt. */
 export async function readCheckedFile(
   fs: FileSystem,
   path: string,
+  fix?: string,
 ): Promise<CheckedContent | undefined> {
+  const checksumError = () => damagedFile(path, 'is damaged: its checksum does not match', fix);
   const stat = await fs.stat(path);
   if (stat === undefined) return undefined;
-  if (stat.bytes > maxFileBytes) throw checksumError(path);
+  if (stat.bytes > maxFileBytes) throw checksumError();
   const file = await fs.open(path, 'read');
   try {
     const bytes = Buffer.alloc(stat.bytes);
     const count = await file.read(bytes, 0);
     const content = parseCheckedFile(bytes.toString('utf8', 0, count));
-    if (content === undefined) throw checksumError(path);
+    if (content === undefined) throw checksumError();
     return content;
   } finally {
     await file.close();
@@ -67,22 +69,17 @@ export function parseCheckedFile(text: string): CheckedContent | undefined {
   return parseObject(body);
 }
 
-function parseObject(body: string): CheckedContent | undefined {
+/** Returns undefined unless the text is a JSON object. */
+export function parseObject(body: string): CheckedContent | undefined {
   try {
     const content: unknown = JSON.parse(body);
     const isObject = typeof content === 'object' && content !== null && !Array.isArray(content);
     return isObject ? (content as CheckedContent) : undefined;
   } catch {
-    return undefined; // The checksum matches, but the body is not JSON.
+    return undefined;
   }
 }
 
 function checksumLine(body: string): string {
   return `crc32c ${crc32c(Buffer.from(body)).toString(16).padStart(8, '0')}`;
-}
-
-function checksumError(path: string): HighwaterError {
-  return new HighwaterError('CORRUPT_LOG', `${path} is damaged: its checksum does not match.`, {
-    details: { path },
-  });
 }

@@ -5,7 +5,8 @@
  * - `identity` holds the cluster, node and storage IDs and the format version. A directory of
  *   another cluster or node is rejected, since using it would mix histories (rules B5.6, B5.7).
  * - `clean-stop` marks a clean shutdown and holds its broker epoch (rule B3.15). Startup removes it
- *   before writing anything else. It survives an earlier failure, such as a port being in use.
+ *   before writing anything else. It survives an earlier failure, such as a port being in use. It
+ *   also repeats the journal floor of `meta`, which reveals an older copy of either (rule B5.11).
  * - `stop-reserve` is a placeholder that is deleted at shutdown, so that the final commits succeed
  *   even if another program has filled the disk.
  */
@@ -28,11 +29,14 @@ import {
   writeAll,
 } from '../../proto/runtime/file-system.ts';
 import { type CheckedContent, readCheckedFile, writeCheckedFile } from './checked-file.ts';
+import { damagedFile } from './damaged-file.ts';
 import { syncAncestors } from './flush/directory-sync.ts';
 import { unsupportedFormat } from './unsupported-format.ts';
 
 /** The version of the on-disk layout, which docs/reference/storage-format.md describes. */
 export const directoryFormat = 2;
+/** The version from feature level 2 on, in which the rows of `meta` have checksums. */
+export const newestDirectoryFormat = 3;
 
 /** Enough for the final commits, which reuse each other's pages in the `meta` store. */
 const shutdownReserveBytes = 1024 * 1024;
@@ -49,14 +53,19 @@ export interface CleanShutdown {
   readonly brokerEpoch: BrokerEpoch | undefined;
 }
 
+interface ShutdownMarker {
+  readonly shutdown: CleanShutdown;
+  /** Undefined if version 0.1.0 wrote the marker. */
+  readonly journalFloor: number | undefined;
+}
+
 /** An opened and locked directory. */
 export class DataDirectory {
   readonly fs: FileSystem;
   readonly path: string;
   /** Undefined until `format` has been called on an empty directory. */
   #identity: DirectoryIdentity | undefined;
-  /** Set if the previous process shut down cleanly. Undefined after a crash or on first use. */
-  readonly cleanShutdown: CleanShutdown | undefined;
+  #marker: ShutdownMarker | undefined;
   readonly #lock: DirectoryLock;
 
   private constructor(
@@ -64,14 +73,14 @@ export class DataDirectory {
     path: string,
     found: {
       readonly identity: DirectoryIdentity | undefined;
-      readonly cleanShutdown: CleanShutdown | undefined;
+      readonly marker: ShutdownMarker | undefined;
       readonly lock: DirectoryLock;
     },
   ) {
     this.fs = fs;
     this.path = path;
     this.#identity = found.identity;
-    this.cleanShutdown = found.cleanShutdown;
+    this.#marker = found.marker;
     this.#lock = found.lock;
   }
 
@@ -93,8 +102,8 @@ export class DataDirectory {
       const identity = await readIdentity(fs, path);
       // A new directory, and its `formation` file, may not have been synced by their creator.
       if (identity === undefined) await syncAncestors(fs, path);
-      const cleanShutdown = await readCleanShutdown(fs, path);
-      return new DataDirectory(fs, path, { identity, cleanShutdown, lock });
+      const marker = await readShutdownMarker(fs, path);
+      return new DataDirectory(fs, path, { identity, marker, lock });
     } catch (error) {
       await lock.release();
       throw error;
@@ -103,6 +112,27 @@ export class DataDirectory {
 
   get identity(): DirectoryIdentity | undefined {
     return this.#identity;
+  }
+
+  /** Set if the previous process shut down cleanly. Undefined after a crash or on first use. */
+  get cleanShutdown(): CleanShutdown | undefined {
+    return this.#marker?.shutdown;
+  }
+
+  /**
+   * Compares the clean-shutdown marker with the journal floor in `meta`. Discards a marker from an
+   * earlier shutdown, and throws if the store is the older one: it has forgotten logs and votes.
+   */
+  async checkCleanShutdown(journalFloor = 0): Promise<void> {
+    const expected = this.#marker?.journalFloor;
+    if (expected === undefined || expected === journalFloor) return;
+    if (journalFloor < expected)
+      throw damagedFile(
+        `${this.path}/meta/data.mdb`,
+        'is missing, or older than the last shutdown',
+      );
+    await this.clearCleanShutdown();
+    this.#marker = undefined;
   }
 
   /** Durably removes the clean-shutdown marker, so that a crash from now on triggers recovery. */
@@ -146,12 +176,17 @@ export class DataDirectory {
         `data directory ${this.path} is already formatted`,
       );
     }
-    await writeCheckedFile(
-      this.fs,
-      { directory: this.path, name: 'identity' },
-      { format: directoryFormat, ...identity },
-    );
+    await this.#writeIdentity({ format: directoryFormat, ...identity });
     this.#identity = identity;
+  }
+
+  /** Durably closes the directory to versions that know only the first format. */
+  raiseFormat(): Promise<void> {
+    return this.#writeIdentity({ format: newestDirectoryFormat, ...this.#identity });
+  }
+
+  #writeIdentity(content: CheckedContent): Promise<void> {
+    return writeCheckedFile(this.fs, { directory: this.path, name: 'identity' }, content);
   }
 
   /** Throws if the directory belongs to another cluster or node. */
@@ -177,12 +212,12 @@ export class DataDirectory {
    * The last step of a clean shutdown, after everything is flushed and closed. Callers must skip it
    * after a storage error, so that the next startup runs recovery (rule B3.15).
    */
-  async markCleanShutdown(shutdown: CleanShutdown): Promise<void> {
+  async markCleanShutdown(shutdown: CleanShutdown, journalFloor?: number): Promise<void> {
     await this.releaseShutdownSpace().catch(() => undefined);
     await writeCheckedFile(
       this.fs,
       { directory: this.path, name: 'clean-stop' },
-      { brokerEpoch: shutdown.brokerEpoch ?? null },
+      { brokerEpoch: shutdown.brokerEpoch ?? null, journalFloor },
     );
   }
 
@@ -209,9 +244,9 @@ export async function checkDirectoryFormat(
 }
 
 function checkFormat({ format = 1 }: CheckedContent, path: string): void {
-  if (format === directoryFormat) return;
+  if (format === directoryFormat || format === newestDirectoryFormat) return;
   throw unsupportedFormat(
-    { path, format: Number(format), supported: directoryFormat },
+    { path, format: Number(format), supported: directoryFormat, newest: newestDirectoryFormat },
     'start empty: move or delete the directory, or choose another with --data',
   );
 }
@@ -242,9 +277,16 @@ export async function readIdentity(
   return { clusterId: clusterId(cluster), nodeId: nodeId(node), storageId: storageId(storage) };
 }
 
-async function readCleanShutdown(fs: FileSystem, path: string): Promise<CleanShutdown | undefined> {
-  const content = await readCheckedFile(fs, `${path}/clean-stop`);
+export async function readShutdownMarker(
+  fs: FileSystem,
+  path: string,
+): Promise<ShutdownMarker | undefined> {
+  const fix = 'Delete it, and the node will recover as it does from a crash';
+  const content = await readCheckedFile(fs, `${path}/clean-stop`, fix);
   if (content === undefined) return undefined;
-  const epoch = content['brokerEpoch'];
-  return { brokerEpoch: typeof epoch === 'number' ? brokerEpoch(epoch) : undefined };
+  const { brokerEpoch: epoch, journalFloor } = content;
+  return {
+    shutdown: { brokerEpoch: typeof epoch === 'number' ? brokerEpoch(epoch) : undefined },
+    journalFloor: typeof journalFloor === 'number' ? journalFloor : undefined,
+  };
 }

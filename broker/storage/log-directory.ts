@@ -1,8 +1,7 @@
 /**
  * Manages all logs of one data directory, like Kafka's LogManager.
  *
- * Only `delete`, which applies a committed deletion, ever removes a log. A folder without metadata
- * is a stray: it is reported at every startup and never deleted (rule B3.17).
+ * Only `delete`, which applies a committed deletion, ever removes a log (rule B3.17).
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
@@ -22,7 +21,7 @@ import type { CleanShutdown } from './data-directory.ts';
 import type { DiskSpace } from './disk-space.ts';
 import { type FlushLatency } from './flush/flush-latency.ts';
 import { Checkpointer, maxConcurrentCheckpoints } from './log/checkpointer.ts';
-import { quarantineFolder, removeLogs } from './log/log-removal.ts';
+import { listQuarantine, quarantineFolder, removeLogs } from './log/log-removal.ts';
 import { PartitionLog } from './log/partition-log.ts';
 import type { LogLimits } from './log-config.ts';
 import { type LogContext, logFolderPath, type StorageOptions } from './log-context.ts';
@@ -35,8 +34,6 @@ import { type StartedStorage, startStorage } from './recovery/startup.ts';
 export class LogDirectory {
   /** One report per log that was recovered at startup. */
   readonly recovered: readonly RecoveryReport[];
-  /** The names of the stray folders found at startup. */
-  readonly strays: readonly string[];
   readonly #options: StorageOptions;
   readonly #context: LogContext;
   readonly #logs = new Map<string, PartitionLog>();
@@ -47,16 +44,20 @@ export class LogDirectory {
   readonly #scrubber: LogScrubber;
   /** Tasks that `close` waits for, each with the throttle that stops it early. */
   readonly #backgroundTasks = new Map<Promise<unknown>, TokenBucket | undefined>();
+  #quarantined: number;
   #isClosed = false;
 
-  private constructor(options: StorageOptions, { context, recovered, strays }: StartedStorage) {
+  private constructor(
+    options: StorageOptions,
+    { context, recovered, quarantined }: StartedStorage,
+  ) {
     this.#options = options;
     this.#context = context;
     this.#checkpointer = new Checkpointer(context);
     this.#compactor = new LogCompactor(context);
     this.#scrubber = new LogScrubber(context);
     this.recovered = recovered;
-    this.strays = strays;
+    this.#quarantined = quarantined;
   }
 
   /** Opens the directory and runs crash recovery where needed. */
@@ -135,17 +136,35 @@ export class LogDirectory {
       if (this.#removing.has(logName(key)) || this.#context.store.metadata(key) !== undefined) {
         throw new HighwaterError('TOPIC_EXISTS', `log ${logName(key)} already exists`);
       }
-      await this.#quarantineStray(key);
     }
     const changes = new LogChanges();
-    const journalFence = this.#context.journal.nextSequence;
     const created = keys.map((key) => {
-      const metadata = newLogMetadata(start, this.#options.configOf(key).flush, journalFence);
-      changes.metadata(key, metadata);
+      const metadata = this.#newMetadata(key, start);
+      changes.add(key, metadata);
       return { key, metadata };
     });
     await this.#context.store.commit(changes);
     return created.map(({ key, metadata }) => this.#register(key, metadata));
+  }
+
+  /**
+   * Creates the logs of `assigned` that are absent as damaged ones, unless the store can show that
+   * it never had them. Call it once at startup, with every replica of this broker (rule B5.10).
+   */
+  async replaceLost(assigned: readonly TopicIdPartition[]): Promise<void> {
+    const { store, logger } = this.#context;
+    if (store.hasEveryLog) return;
+    const lost = assigned.filter((key) => store.metadata(key) === undefined);
+    const start = offset(0);
+    const damage = { at: start, logEndBefore: start };
+    const changes = new LogChanges();
+    for (const key of lost) {
+      const message =
+        'This broker lacks a log that it may have held. Its replica is suspect until it has caught up.';
+      logger.warn('log-lost', message, { log: logName(key) });
+      changes.clear(key).add(key, { ...this.#newMetadata(key, start), damage });
+    }
+    await store.commitLostLogs(changes);
   }
 
   /** Deletes the logs' metadata and files. Call only for deletions the controller has committed. */
@@ -170,8 +189,21 @@ export class LogDirectory {
       const path = await quarantineFolder(this.#context, this.#options.directory.path, key);
       await this.#context.store.commit(new LogChanges().remove(key));
       await this.#releaseKeys([key]);
+      await this.countQuarantined();
       return path;
     });
+  }
+
+  /** The number of logs in `quarantine/` when they were last counted. */
+  get quarantined(): number {
+    return this.#quarantined;
+  }
+
+  /** Counts them again, since an operator may have deleted some. Keeps the number if that fails. */
+  async countQuarantined(): Promise<void> {
+    const { fs, path } = this.#options.directory;
+    const names = await listQuarantine(fs, path).catch(() => undefined);
+    this.#quarantined = names?.length ?? this.#quarantined;
   }
 
   /** A cheap check, without loading the log, of whether retention may have work to do. */
@@ -247,9 +279,11 @@ export class LogDirectory {
     // The index store becomes durable only when it is closed.
     await Promise.all([handles.close(), this.#options.index.close()]);
     if (this.#context.fatalError() !== undefined) return;
-    await store.commit(new LogChanges().journalFloor(journal.nextSequence));
+    // Skip a sequence, so that no earlier copy of the store matches the marker.
+    const floor = journal.nextSequence + 1;
+    await store.commit(new LogChanges().journalFloor(floor));
     watchdog.close();
-    await this.#options.directory.markCleanShutdown(shutdown);
+    await this.#options.directory.markCleanShutdown(shutdown, floor);
   }
 
   #find(key: TopicIdPartition): PartitionLog | undefined {
@@ -262,6 +296,11 @@ export class LogDirectory {
     const log = this.#register(key, metadata);
     if (metadata.reliedOnPageCache) log.markChanged(); // The next checkpoint clears the flag.
     return log;
+  }
+
+  #newMetadata(key: TopicIdPartition, start: Offset): LogMetadata {
+    const { flush } = this.#options.configOf(key);
+    return newLogMetadata(start, flush, this.#context.journal.nextSequence);
   }
 
   #register(key: TopicIdPartition, metadata: LogMetadata): PartitionLog {
@@ -285,18 +324,6 @@ export class LogDirectory {
     } finally {
       this.#backgroundTasks.delete(running);
     }
-  }
-
-  /** A new log would delete the files of a stray folder at its path, so move that away first. */
-  async #quarantineStray(key: TopicIdPartition): Promise<void> {
-    const log = logName(key);
-    const { fs, logger } = this.#context;
-    if (!this.strays.includes(log)) return;
-    if ((await fs.stat(logFolderPath(this.#context, key))) === undefined) return;
-    const path = await quarantineFolder(this.#context, this.#options.directory.path, key);
-    const message =
-      'Quarantined a stray log folder because a new log is being created at its path.';
-    logger.warn('log-quarantined', message, { log, path });
   }
 
   async #abandon(keys: readonly TopicIdPartition[]): Promise<void> {

@@ -4,17 +4,25 @@
  *
  * Commits apply in call order and are durable when they resolve. A failed commit is fatal to the
  * node, so callers must not catch it and continue (rule B5.2).
+ *
+ * The *inventory* is the sum of the checksums of all log keys, saved whenever a log is added or
+ * removed. If it matches the rows, a log that has no row was never here (rule B5.10).
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { crc32c } from '../../proto/records/crc32c.ts';
 import { readInt64, writeInt64 } from '../../proto/records/int64.ts';
-import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
+import type {
+  KeyValueChange,
+  KeyValueEntry,
+  KeyValueStore,
+} from '../../proto/runtime/key-value.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { AbortedTransaction } from './core/transaction-index.ts';
 import type { IoWatchdog } from './flush/io-watchdog.ts';
-import { decodeLogKey, encodeLogKey, encodeLogKeyAt, logName } from './log-key.ts';
+import { decodeLogKey, encodeLogKey, encodeLogKeyAt, logKeyBytes, logName } from './log-key.ts';
 import {
   type CleanerCheckpoint,
   decodeAbortedTransaction,
@@ -48,11 +56,25 @@ const [
   abortedTable,
 ] = logTables;
 const empty = Buffer.alloc(0);
-type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files';
+type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files' | 'inventory';
 
 /** Builds a set of changes that `LogStore.commit` applies atomically. */
 export class LogChanges {
   readonly list: KeyValueChange[] = [];
+  inventoryChange = 0;
+
+  /** Adds a log that has no metadata yet. */
+  add(key: TopicIdPartition, metadata: LogMetadata): this {
+    this.inventoryChange += crc32c(encodeLogKey(key));
+    return this.metadata(key, metadata);
+  }
+
+  /** Adds a log of which only the files are left. Its metadata reads as damaged until it is recovered. */
+  adopt(key: TopicIdPartition): this {
+    this.inventoryChange += crc32c(encodeLogKey(key));
+    this.list.push({ table: metadataTable, key: encodeLogKey(key), value: empty });
+    return this;
+  }
 
   metadata(key: TopicIdPartition, metadata: LogMetadata): this {
     this.list.push({
@@ -124,6 +146,12 @@ export class LogChanges {
 
   /** Deletes everything that is saved about the log. */
   remove(key: TopicIdPartition): this {
+    this.inventoryChange -= crc32c(encodeLogKey(key));
+    return this.clear(key);
+  }
+
+  /** Deletes the rows that a log has left behind when its metadata was lost. */
+  clear(key: TopicIdPartition): this {
     this.cleanerCheckpoint(key, undefined);
     this.list.push({ table: metadataTable, key: encodeLogKey(key), value: undefined });
     this.markIdle(key);
@@ -159,6 +187,10 @@ export class LogChanges {
     return this.#nodeValue('journal-files', encodeNumber(count));
   }
 
+  inventory(sum: number): this {
+    return this.#nodeValue('inventory', encodeNumber(sum));
+  }
+
   #nodeValue(name: NodeValueName, value: Buffer): this {
     this.list.push({ table: nodeTable, key: Buffer.from(name), value });
     return this;
@@ -168,14 +200,33 @@ export class LogChanges {
 export class LogStore {
   readonly #store: KeyValueStore;
   readonly #watchdog: IoWatchdog;
+  /** Includes the commits in flight. */
+  #inventory = 0;
+  #hasEveryLog: boolean;
 
   constructor(store: KeyValueStore, watchdog: IoWatchdog) {
     this.#store = store;
     this.#watchdog = watchdog;
+    for (const { key } of store.range(metadataTable, {})) this.#inventory += crc32c(key);
+    this.#hasEveryLog = this.#inventory === (decodeNumber(this.#nodeValue('inventory')) ?? 0);
+  }
+
+  /** False if rows may have vanished, or if the store was last changed by version 0.1.0. */
+  get hasEveryLog(): boolean {
+    return this.#hasEveryLog;
   }
 
   commit(changes: LogChanges): Promise<void> {
+    this.#inventory += changes.inventoryChange;
+    // A mismatch is evidence, and must outlast crashes until `commitLostLogs` has acted on it.
+    if (changes.inventoryChange !== 0 && this.#hasEveryLog) changes.inventory(this.#inventory);
     return this.#watchdog.watch(this.#store.commit(changes.list));
+  }
+
+  /** Commits changes that add every log that may have vanished, and trusts the inventory again. */
+  commitLostLogs(changes: LogChanges): Promise<void> {
+    this.#hasEveryLog = true;
+    return this.commit(changes.inventory(this.#inventory + changes.inventoryChange));
   }
 
   /** Returns `'damaged'` if the metadata exists but is corrupt. */
@@ -207,22 +258,22 @@ export class LogStore {
 
   /** All logs, in key order. */
   *keys(): Iterable<TopicIdPartition> {
-    for (const entry of this.#store.range(metadataTable, {})) yield decodeLogKey(entry.key);
+    for (const entry of this.#logRows(metadataTable)) yield decodeLogKey(entry.key);
   }
 
   /** The logs whose active flag is set. */
   activeKeys(): TopicIdPartition[] {
-    return [...this.#store.range(activeTable, {})].map((entry) => decodeLogKey(entry.key));
+    return this.#logRows(activeTable).map((entry) => decodeLogKey(entry.key));
   }
 
   /** Deleted logs whose files may still exist. */
   pendingRemovals(): TopicIdPartition[] {
-    return [...this.#store.range(removalTable, {})].map((entry) => decodeLogKey(entry.key));
+    return this.#logRows(removalTable).map((entry) => decodeLogKey(entry.key));
   }
 
   /** The logs whose metadata is corrupt. */
   damagedKeys(): TopicIdPartition[] {
-    return [...this.#store.range(metadataTable, {})]
+    return this.#logRows(metadataTable)
       .filter(({ value }) => decodeLogMetadata(value) === undefined)
       .map(({ key }) => decodeLogKey(key));
   }
@@ -285,16 +336,26 @@ export class LogStore {
   }
 
   journalFloor(): number {
-    return decodeNumber(this.#nodeValue('journal-floor')) ?? 1;
+    return savedJournalFloor(this.#store) ?? 1;
   }
 
   journalFileCount(): number {
     return decodeNumber(this.#nodeValue('journal-files')) ?? 0;
   }
 
+  /** Skips rows whose key is too damaged to name a log. */
+  #logRows(table: string): KeyValueEntry[] {
+    return [...this.#store.range(table, {})].filter(({ key }) => key.length === logKeyBytes);
+  }
+
   #nodeValue(name: NodeValueName): Buffer | undefined {
     return this.#store.get(nodeTable, Buffer.from(name));
   }
+}
+
+/** Rises at every start and every clean shutdown. Undefined for a new store. */
+export function savedJournalFloor(store: KeyValueStore): number | undefined {
+  return decodeNumber(store.get(nodeTable, Buffer.from('journal-floor')));
 }
 
 function encodeNumber(value: number): Buffer {
@@ -304,5 +365,5 @@ function encodeNumber(value: number): Buffer {
 }
 
 function decodeNumber(bytes: Buffer | undefined): number | undefined {
-  return bytes && readInt64(bytes, 0);
+  return bytes?.length === 8 ? readInt64(bytes, 0) : undefined;
 }

@@ -5,17 +5,23 @@ import { HighwaterError } from '../../proto/model/errors.ts';
  * continue without the data, if it is older.
  */
 export function unsupportedFormat(
-  details: { readonly path: string; readonly format: number; readonly supported: number },
+  details: {
+    readonly path: string;
+    readonly format: number;
+    readonly supported: number;
+    readonly newest?: number;
+  },
   startAfresh: string,
 ): HighwaterError {
-  const { path, format, supported } = details;
+  const { path, format, supported, newest } = details;
+  const known = newest === undefined ? `format ${supported}` : `formats ${supported} to ${newest}`;
   const [age, fix] =
     format > supported
       ? ['a newer', 'Upgrade Highwater to use it']
       : ['an older', `Read it with the version that wrote it, or ${startAfresh}`];
   return new HighwaterError(
     'UNSUPPORTED_VERSION',
-    `${path} was written by ${age} version of Highwater, in format ${format}; this version reads only format ${supported}, and has not changed it. ${fix}.`,
+    `${path} was written by ${age} version of Highwater, in format ${format}; this version reads only ${known}, and has not changed it. ${fix}.`,
     { details },
   );
 }

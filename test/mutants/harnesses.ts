@@ -36,6 +36,7 @@ import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Distant from '../sim/scenarios/distant-nodes.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
+import type * as LostLogs from '../sim/scenarios/lost-logs.ts';
 import type * as Mirrors from '../sim/scenarios/mirrors.ts';
 import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
@@ -238,6 +239,14 @@ export const harnesses: readonly Harness[] = [
     lastSeed: 1,
     load: loader<typeof DamagedLeader>('test/sim/scenarios/damaged-leader.ts', (module) =>
       module.expectRepairFromElr('all', 'flipped bit'),
+    ),
+  },
+  {
+    name: 'lost-logs',
+    areas: ['lost-logs'],
+    lastSeed: 6,
+    load: loader<typeof LostLogs>('test/sim/scenarios/lost-logs.ts', (module, seed) =>
+      module.lostLogRuns[seed - 1]?.(),
     ),
   },
   {

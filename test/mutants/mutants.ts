@@ -16,6 +16,7 @@ import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
 import { leaseMutants } from './patches/lease.ts';
 import { lockMutants } from './patches/lock.ts';
+import { lostLogMutants } from './patches/lost-logs.ts';
 import { mirrorMutants } from './patches/mirror.ts';
 import { placementMutants } from './patches/placement.ts';
 import { producerMutants } from './patches/producer.ts';
@@ -58,6 +59,7 @@ export const mutants: readonly Mutant[] = [
   ...scheduleMutants,
   ...producerMutants,
   ...storageMutants,
+  ...lostLogMutants,
   ...tieringMutants,
   ...backupMutants,
   ...mirrorMutants,

@@ -82,7 +82,7 @@ async function verifyLog(
   };
   const metadata = directory.store.metadata(log.key);
   if (metadata === undefined)
-    return addProblem('the log folder has no metadata, so the node will ignore it');
+    return addProblem('the log folder has no metadata, so its replica will be suspect');
   if (metadata === 'damaged') return addProblem('the log metadata is corrupt');
   if (metadata.damage !== undefined)
     addProblem(`marked as damaged at offset ${metadata.damage.at} and not yet re-replicated`);

@@ -9,8 +9,12 @@ import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
-import { readCheckedFile } from '../checked-file.ts';
-import { checkDirectoryFormat, type DirectoryIdentity, readIdentity } from '../data-directory.ts';
+import {
+  checkDirectoryFormat,
+  type DirectoryIdentity,
+  readIdentity,
+  readShutdownMarker,
+} from '../data-directory.ts';
 import { IoWatchdog } from '../flush/io-watchdog.ts';
 import { logName, parseLogName } from '../log-key.ts';
 import { LogStore, logTables } from '../log-store.ts';
@@ -55,7 +59,7 @@ export async function withOfflineDirectory<Result>(
   }
   await using _lock = onScopeExit(() => lock.release());
   const identity = await readIdentity(fs, path);
-  const cleanShutdown = await readCheckedFile(fs, `${path}/clean-stop`);
+  const cleanShutdown = await readShutdownMarker(fs, path);
   const meta = await ports.stores.open(`${path}/meta`, { durability: 'synced', tables: logTables });
   await using _meta = onScopeExit(() => meta.close());
   const index = await openIndexStore(ports.stores, `${path}/index`);

@@ -2,8 +2,8 @@
  * Deletes and quarantines whole logs.
  *
  * A deletion atomically replaces the log's metadata with a pending-removal entry, then deletes the
- * files. After a crash, that entry distinguishes the leftovers from a stray folder, which must be
- * kept (rule B3.17).
+ * files. After a crash, that entry distinguishes the leftovers from a folder that has lost its
+ * metadata, which must be kept (rule B3.17).
  */
 
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
@@ -60,6 +60,11 @@ export async function quarantineFolder(
   await fs.syncDirectory(quarantine);
   await fs.syncDirectory(logsPath);
   return path;
+}
+
+export async function listQuarantine(fs: FileSystem, dataPath: string): Promise<readonly string[]> {
+  const path = `${dataPath}/quarantine`;
+  return (await fs.stat(path)) === undefined ? [] : fs.list(path);
 }
 
 /**

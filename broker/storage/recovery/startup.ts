@@ -1,15 +1,19 @@
 /**
  * Storage startup: detects missing files, redoes the flush journal, finishes interrupted deletions,
  * and recovers the logs that were active when the last process ended. Idle logs are not opened.
+ *
+ * The rows of the store and the files must account for each other. Where they do not, either may be
+ * the damaged one, so the files are kept and recovered (rule B5.10).
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
-import { offset } from '../../../proto/model/offset.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
+import { damagedFile } from '../damaged-file.ts';
 import type { DataDirectory } from '../data-directory.ts';
 import { secretSequence } from '../flush/journal-format.ts';
-import { finishRemovals, syncQuarantine } from '../log/log-removal.ts';
+import { finishRemovals, listQuarantine, syncQuarantine } from '../log/log-removal.ts';
 import {
   type BaseContext,
   createBaseContext,
@@ -18,7 +22,7 @@ import {
   type StorageOptions,
 } from '../log-context.ts';
 import { logName, parseLogName } from '../log-key.ts';
-import { hasBytes } from '../log-metadata.ts';
+import { hasBytes, type LogPosition } from '../log-metadata.ts';
 import { LogChanges, type LogStore } from '../log-store.ts';
 import { segmentFileName } from '../segment/segment-files.ts';
 import { type RedoResult, redoDirectoryJournal } from './journal-redo.ts';
@@ -31,7 +35,8 @@ const maxConcurrentStats = 32;
 export interface StartedStorage {
   readonly context: LogContext;
   readonly recovered: readonly RecoveryReport[];
-  readonly strays: readonly string[];
+  /** The number of logs in `quarantine/`. */
+  readonly quarantined: number;
 }
 
 export async function startStorage(options: StorageOptions): Promise<StartedStorage> {
@@ -62,11 +67,14 @@ async function start(options: StorageOptions, base: BaseContext): Promise<Starte
   // With thousands of logs, the node would otherwise be silent for many seconds.
   if (logs > 0)
     logger.info('logs-recovering', 'Recovering logs after an unclean shutdown.', { logs });
-  const missing = await findLogsWithoutFolder(directory, store);
+  const folders = new Set(await fs.list(`${path}/logs`));
+  const missing = await findLogsWithoutFolder(directory, store, folders);
+  await adoptUnknownFiles(options, store, folders);
   const short = await markShortLogs(directory, store, missing);
   const redo: RedoResult = wasClean
     ? {
-        nextSequence: store.journalFloor(),
+        // The marker of the last shutdown must not match the store once this process has used it.
+        nextSequence: store.journalFloor() + 1,
         storedTo: new Map(),
         isDamaged: false,
         unreadablePaths: [],
@@ -85,7 +93,7 @@ async function start(options: StorageOptions, base: BaseContext): Promise<Starte
   context.journal.beginAt(floor);
   for (const file of redo.unreadablePaths) await fs.remove(file);
   if (redo.unreadablePaths.length > 0) await fs.syncDirectory(`${path}/journal`);
-  return { context, recovered, strays: await findStrays(context) };
+  return { context, recovered, quarantined: (await listQuarantine(fs, path)).length };
 }
 
 /**
@@ -99,7 +107,7 @@ async function restoreCleanShutdown(
   await index.close();
   const { cleanShutdown } = directory;
   if (cleanShutdown !== undefined && base.fatalError() === undefined)
-    await directory.markCleanShutdown(cleanShutdown);
+    await directory.markCleanShutdown(cleanShutdown, base.store.journalFloor());
 }
 
 /**
@@ -111,9 +119,9 @@ async function restoreCleanShutdown(
 async function findLogsWithoutFolder(
   directory: DataDirectory,
   store: LogStore,
+  folders: ReadonlySet<string>,
 ): Promise<TopicIdPartition[]> {
   const { fs, path } = directory;
-  const folders = new Set(await fs.list(`${path}/logs`));
   const missing = [...store.keys()].filter((key) => {
     const metadata = store.metadata(key);
     if (metadata === undefined || metadata === 'damaged' || !hasBytes(metadata)) return false;
@@ -122,18 +130,55 @@ async function findLogsWithoutFolder(
   const isNothingLeft = ![...folders].some((name) => parseLogName(name) !== undefined);
   if (missing.length === 0 || !isNothingLeft) return missing;
   // A crash in the middle of quarantining a log also leaves metadata without a folder.
-  const quarantine = `${path}/quarantine`;
-  const quarantined = (await fs.stat(quarantine)) === undefined ? [] : await fs.list(quarantine);
+  const quarantined = await listQuarantine(fs, path);
   const gone = missing.filter(
     (key) => !quarantined.some((name) => name.startsWith(`${logName(key)}-`)),
   );
   if (gone.length === 0) return missing;
-  throw new HighwaterError(
-    'CORRUPT_LOG',
-    `${path}/logs is empty, but ${gone.length} logs had records there. Restore it or mount its disk. ` +
-      'If the data is lost, move this data directory away and start with an empty one.',
-    { details: { path, logs: gone.length } },
+  throw damagedFile(
+    `${path}/logs`,
+    `is empty, but ${gone.length} logs had records there`,
+    'Restore it or mount its disk. If the data is lost, move this data directory away and start with an empty one',
   );
+}
+
+/**
+ * Has recovery scan the files that the store does not account for. A folder without metadata becomes
+ * a damaged log. An idle log with bytes past its end becomes active, since its flag may have been
+ * lost, and loading it would delete them.
+ */
+async function adoptUnknownFiles(
+  { directory, logger, isMetaUnchecked }: StorageOptions,
+  store: LogStore,
+  folders: ReadonlySet<string>,
+): Promise<void> {
+  const { fs, path } = directory;
+  const mayBeStale = directory.cleanShutdown === undefined || isMetaUnchecked === true;
+  const active = new Set(store.activeKeys().map(logName));
+  const removed = new Set(store.pendingRemovals().map(logName));
+  const changes = new LogChanges();
+  await forEachConcurrent([...folders], maxConcurrentStats, async (name) => {
+    const key = parseLogName(name);
+    if (key === undefined) return;
+    const metadata = store.metadata(key);
+    const folder = `${path}/logs/${name}`;
+    if (metadata === undefined && !removed.has(name)) {
+      const message =
+        'Found a log folder without metadata. Its records are kept, and its replica is suspect.';
+      logger.warn('log-metadata-lost', message, { path: folder });
+      changes.adopt(key);
+    } else if (mayBeStale && typeof metadata === 'object' && !active.has(name)) {
+      if (await extendsPast(fs, folder, metadata.checkpointEnd)) changes.markActive(key);
+    }
+  });
+  if (changes.list.length > 0) await store.commit(changes);
+}
+
+async function extendsPast(fs: FileSystem, folder: string, end: LogPosition): Promise<boolean> {
+  const sizeOf = async (base: Offset): Promise<number> =>
+    (await fs.stat(`${folder}/${segmentFileName(base)}`))?.bytes ?? 0;
+  if ((await sizeOf(end.segmentBase)) > end.position) return true;
+  return end.offset > end.segmentBase && (await sizeOf(end.offset)) > 0;
 }
 
 /**
@@ -189,18 +234,4 @@ async function recoverLogs(
     reports.push(report);
   });
   return reports;
-}
-
-/** Reports log folders that have no metadata. They are never deleted (rule B3.17). */
-async function findStrays(context: LogContext): Promise<string[]> {
-  const strays: string[] = [];
-  for (const name of await context.fs.list(context.logsPath)) {
-    const key = parseLogName(name);
-    if (key !== undefined && context.store.metadata(key) === undefined) strays.push(name);
-  }
-  for (const name of strays) {
-    const message = 'Found a log folder that has no metadata on this node. Leaving it untouched.';
-    context.logger.warn('log-stray', message, { path: `${context.logsPath}/${name}` });
-  }
-  return strays;
 }

@@ -11,7 +11,6 @@ import {
 } from '../../../client/cli/command.ts';
 import { type Voter, voterId } from '../../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../../controller/raft/store.ts';
-import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import {
   type ControllerStoreSummary,
   inspectControllerStore,
@@ -24,12 +23,12 @@ import { lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.t
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { hadRaftState, raftStateLostError } from '../../cluster/bootstrap-file.ts';
+import { openMetaStore } from '../../main/meta-store.ts';
 import {
   checkDirectoryFormat,
   type DirectoryIdentity,
   readIdentity,
 } from '../../storage/data-directory.ts';
-import { logTables } from '../../storage/log-store.ts';
 
 export const clusterRecoverCommand: Command = {
   options: [
@@ -131,10 +130,7 @@ async function withStore(
   const lock = await fs.lock(`${path}/lock`);
   if (lock === undefined)
     throw new HighwaterError('INVALID_CONFIG', `A node is using ${path}; stop it first.`);
-  const store = await lmdbKeyValueOpener({ clock: nodeClock }).open(`${path}/meta`, {
-    durability: 'synced',
-    tables: [...logTables, ...quorumTables],
-  });
+  const store = await openMetaStore(lmdbKeyValueOpener({ clock: nodeClock }), path);
   try {
     if (loadQuorum(store).recovery.isEmpty && (await hadRaftState({ fs, path })))
       throw raftStateLostError(path);

@@ -4,7 +4,11 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { withFormatCheck } from '../../../broker/backup/bucket-check.ts';
 import { joinSections } from '../../../broker/backup/copy-format.ts';
 import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
-import { DataDirectory, directoryFormat } from '../../../broker/storage/data-directory.ts';
+import {
+  DataDirectory,
+  directoryFormat,
+  newestDirectoryFormat,
+} from '../../../broker/storage/data-directory.ts';
 import { startCluster } from '../../../broker/testing/cluster.ts';
 import { bucketFormat, encodeManifest } from '../../../broker/tiering/bucket-format.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
@@ -34,10 +38,15 @@ async function expectUnchanged(
 }
 
 describe.each([
-  { age: 'an older', step: -1, fix: 'Read it with the version that wrote it' },
-  { age: 'a newer', step: 1, fix: 'Upgrade Highwater' },
-])('data from $age version', ({ age, step, fix }) => {
-  const identity = formatCheckedFile({ format: directoryFormat + step });
+  {
+    age: 'an older',
+    format: directoryFormat - 1,
+    step: -1,
+    fix: 'Read it with the version that wrote it',
+  },
+  { age: 'a newer', format: newestDirectoryFormat + 1, step: 1, fix: 'Upgrade Highwater' },
+])('data from $age version', ({ age, format, step, fix }) => {
+  const identity = formatCheckedFile({ format });
 
   async function expectRefused(line: string, path: string): Promise<void> {
     const { code, output } = await runHighwater(line);

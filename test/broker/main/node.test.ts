@@ -1,4 +1,4 @@
-import { mkdtemp, readdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
+import { copyFile, mkdtemp, readdir, rename, rm, stat, symlink, writeFile } from 'node:fs/promises';
 import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -181,6 +181,16 @@ describe('restarting a node', () => {
     const directory = await DataDirectory.open(nodeFileSystem(), data);
     expect(directory.cleanShutdown).toBeDefined();
     await directory.release();
+  });
+
+  it('refuses a meta store from before the last shutdown', { tags: 'slow' }, async () => {
+    const [file, copy] = [join(data, 'meta/data.mdb'), join(data, 'older')];
+    await startAndStop();
+    await copyFile(file, copy);
+    await startAndStop();
+    await rename(copy, file);
+    for (const _ of ['first', 'again'])
+      await expect(startSingleNode(data)).rejects.toThrow(`${file} is missing, or older than`);
   });
 
   it('fails every start of a controller whose meta store was deleted', {

@@ -127,21 +127,17 @@ describe('LogProvisioner starting on a full disk', () => {
     },
   );
 
-  it('delays only the replica whose path is occupied by an unknown directory', async () => {
+  it('opens a replica whose folder had no metadata as damaged, without moving the folder', async () => {
     const world = new LogWorld();
     await world.disk.mount().makeDirectory(`/data/logs/${logName(first)}`);
     const { manager, resigned } = await createManager({}, world);
-    const directoryFault = world.disk.faults.add(onOperation('rename'), failWith('ENOSPC'));
+    expect(world.directory.damagedLogs()).toEqual([first]);
+    world.disk.faults.add(onOperation('rename'), failWith('ENOSPC'));
     const led = state([2, 1]);
     const followed = state([1, 2], { partition: second.partition });
     await world.run(manager.start(after(clusterOf(1, 2, 3), topicWith(led, followed))));
-    await world.settle(1_000);
-    expect([...manager.replicas()]).toMatchObject([second]);
-    directoryFault.remove();
-    await world.settle(1_000);
-    expect([...manager.replicas()]).toMatchObject([second, first]);
+    expect([...manager.replicas()]).toMatchObject([first, second]);
     expect(resigned).toContain(led.leaderEpoch);
-    expect(await world.disk.mount().list('/data/quarantine')).toHaveLength(1);
     manager.stop();
   });
 });

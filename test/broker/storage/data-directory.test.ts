@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { ensureStorageId } from '../../../broker/cluster/bootstrap-file.ts';
 import { formatCheckedFile } from '../../../broker/storage/checked-file.ts';
-import { DataDirectory, directoryFormat } from '../../../broker/storage/data-directory.ts';
+import {
+  DataDirectory,
+  directoryFormat,
+  newestDirectoryFormat,
+} from '../../../broker/storage/data-directory.ts';
 import { clusterId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
 import { allOf, failWith, onOperation, onPath, skip } from '../../support/runtime/disk-faults.ts';
@@ -45,6 +49,19 @@ describe('DataDirectory', () => {
     expect(() => again.assertIdentity(other, identity.nodeId)).toThrow(/belongs to cluster/);
   });
 
+  it.each([
+    ['keeps', 'the same', 5, { brokerEpoch: undefined }],
+    ['discards', 'a later', 6, undefined],
+  ])('%s the clean-shutdown marker if the store is from %s time', async (_, __, floor, kept) => {
+    const disk = new MemoryDisk();
+    const first = await DataDirectory.open(disk.mount(), '/data');
+    await first.markCleanShutdown({ brokerEpoch: undefined }, 5);
+    await first.release();
+    const again = await DataDirectory.open(disk.mount(), '/data');
+    await again.checkCleanShutdown(floor);
+    expect(again.cleanShutdown).toEqual(kept);
+  });
+
   it('survives a power loss when its parent directories were created with it', async () => {
     const disk = new MemoryDisk();
     const first = await DataDirectory.open(disk.mount(), '/srv/highwater/data');
@@ -57,7 +74,7 @@ describe('DataDirectory', () => {
   it.each([
     [
       'of a later format',
-      formatCheckedFile({ format: directoryFormat + 1, owner: 3 }),
+      formatCheckedFile({ format: newestDirectoryFormat + 1, owner: 3 }),
       'UNSUPPORTED_VERSION',
     ],
     ['with a changed digit', validIdentity.replace('"nodeId": 3', '"nodeId": 2'), 'CORRUPT_LOG'],

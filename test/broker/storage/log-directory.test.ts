@@ -51,21 +51,8 @@ function storedEnds(world: LogWorld): Set<number> {
   return new Set(manyKeys.map(({ partition }) => world.log(partition).storedEnd));
 }
 
-describe('LogDirectory stray folders', () => {
-  it('reports a folder without metadata and leaves it in place', async () => {
-    const world = new LogWorld();
-    await world.start();
-    await world.stop();
-    const stray = '00000000-0000-4000-8000-0000000000ff-3';
-    const fs = world.disk.mount(world.time.clock);
-    await world.run(fs.makeDirectory(`/data/logs/${stray}`));
-    await world.start();
-    expect(world.directory.strays).toEqual([stray]);
-    const left = await world.run(world.disk.mount(world.time.clock).list('/data/logs'));
-    expect(left).toEqual([stray]);
-  });
-
-  it('quarantines a stray folder when a log is created at its path', async () => {
+describe('a log folder without metadata', () => {
+  it('becomes a damaged log with all its records', async () => {
     const world = new LogWorld();
     await world.start();
     (await world.create()).append([batch({ baseOffset: 0, payload: 100 })]);
@@ -73,18 +60,10 @@ describe('LogDirectory stray folders', () => {
     // Lose the metadata but keep the segments, as a file system repair might.
     await world.run(world.stores.mount(world.time.clockFor('test')).wipe('/data/meta'));
     await world.start();
-    expect(world.directory.strays).toEqual([logName(keyOf(0))]);
-    (await world.create()).append([batch({ baseOffset: 0, payload: 200 })]);
-    await world.settle();
+    expect(world.directory.damagedLogs()).toEqual([keyOf(0)]);
+    expect(world.log().logEndOffset).toBe(1);
     const again = world.run(world.directory.create([keyOf(0)]));
     await expect(again).rejects.toMatchObject({ code: 'TOPIC_EXISTS' });
-
-    const name = '00000000000000000000.log';
-    const quarantined = await world.run(world.disk.mount(world.clock).list('/data/quarantine'));
-    expect(quarantined).toHaveLength(1);
-    const [old, made] = [`quarantine/${quarantined[0]}`, `logs/${logName(keyOf(0))}`];
-    expect(world.disk.file(`/data/${old}/${name}`).size).toBeLessThan(200);
-    expect(world.disk.file(`/data/${made}/${name}`).size).toBeGreaterThan(200);
   });
 });
 

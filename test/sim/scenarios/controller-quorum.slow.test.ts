@@ -100,6 +100,8 @@ describe('a controller whose log was replaced by a snapshot', () => {
     await time.advance(100);
     third.kill();
     for (const name of ['missed', 'missed-too']) await create(name);
+    // The broker's next heartbeat reports its new logs, which leads to one more snapshot.
+    await time.advance(500);
     third.start();
     await time.runUntil(() => third.running?.controller !== undefined, 10_000);
     const freeSpace = fill(third);

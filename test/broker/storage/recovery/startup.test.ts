@@ -113,7 +113,7 @@ describe('storage startup', () => {
     world.kill();
     hanging.remove();
     await world.start();
-    expect(world.directory.strays).toEqual([]);
+    expect([...world.directory.keys()]).toEqual([keyOf(1)]);
     expect(await world.run(world.disk.mount(world.clock).list('/data/logs'))).toEqual([
       logName(keyOf(1)),
     ]);
@@ -215,14 +215,15 @@ describe('unsynced changes of a killed process, followed by a power loss', () =>
     expect(world.log().logEndOffset).toBe(0);
   });
 
-  it("do not bring a quarantined stray folder's records into a new log", async () => {
+  it('do not bring the records of a quarantined folder without metadata into a new log', async () => {
     const world = await twoSegments();
     await world.stop();
     const fs = world.disk.mount();
     await fs.rename(`/data/logs/${logName(keyOf(0))}`, `/data/logs/${logName(keyOf(1))}`);
     await fs.syncDirectory('/data/logs');
     await world.start();
-    await killAt(world, onFolderSync(/quarantine$/), () => world.directory.create([keyOf(1)]));
+    await killAt(world, onFolderSync(/quarantine$/), () => world.directory.quarantine(keyOf(1)));
+    await world.run(world.directory.quarantine(keyOf(1)));
     await losePowerInFirstWrite(world, await world.create(1));
     expect(world.log(1).logEndOffset).toBe(0);
   });
@@ -293,7 +294,7 @@ describe('storage startup with missing files', () => {
     await world.run(fs.makeDirectory('/data/quarantine'));
     const name = logName(keyOf(0));
     await world.run(fs.rename(`/data/logs/${name}`, `/data/quarantine/${name}-1`));
-    await expect(world.start()).rejects.toMatchObject({ details: { logs: '1' } });
+    await expect(world.start()).rejects.toThrow('is empty, but 1 logs had records there');
   });
 
   it('succeeds when the operator has quarantined all logs', async () => {

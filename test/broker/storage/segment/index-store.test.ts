@@ -69,8 +69,8 @@ describe('persisted segment indexes', () => {
       await world.appendSingly(await world.create(1), 1, 10);
       await world.stop();
       await world.disk.mount(world.clock).removeTree(`/data/logs/${logName(keyOf(0))}`);
-      // The second listing of the log folders is the last step of startup.
-      const lastStep = allOf(onOperation('list'), onPath(/logs$/), nth(2));
+      // The second look at the quarantine folder is the last step of startup.
+      const lastStep = allOf(onOperation('stat'), onPath(/quarantine$/), nth(2));
       world.disk.faults.add(lastStep, failWith('EMFILE'));
       if (store === 'fails')
         world.stores.faults.add(allOf(onPath(/index$/), nth(1)), failWith('EIO'));

@@ -3,9 +3,8 @@
  * recover` does, then adds the others back. Metadata beyond the survivor's log is lost. The brokers
  * keep their disks, so no record may be missing once all have reported.
  */
-import { logTables } from '../../../../broker/storage/log-store.ts';
+import { openMetaStore } from '../../../../broker/main/meta-store.ts';
 import { openClient } from '../../../../client/client.ts';
-import { quorumTables } from '../../../../controller/raft/store-rows.ts';
 import {
   inspectControllerStore,
   recoverAsSoleVoter,
@@ -54,10 +53,7 @@ export async function recoverQuorumFrom(
   { world }: Pick<SimCluster, 'world'>,
   { storage, id }: Pick<SimNode, 'storage' | 'id'>,
 ): Promise<void> {
-  const store = await storage.mount(world.time.clock).open('/data/meta', {
-    durability: 'synced',
-    tables: [...logTables, ...quorumTables],
-  });
+  const store = await openMetaStore(storage.mount(world.time.clock), '/data');
   const self = inspectControllerStore(store).voters.find(({ nodeId }) => nodeId === id);
   if (self === undefined) throw new Violation('recovery', `node ${id} is not a voter`);
   await recoverAsSoleVoter(store, self);
