@@ -1,0 +1,55 @@
+/** Entry point of `npm run damage`. */
+import { cpSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { type DamageKind, damageKinds } from '../support/file-damage.ts';
+import { parseToolOptions } from '../support/tool-options.ts';
+import { DamageCluster } from './damage-cluster.ts';
+import { prepareData, runTrial } from './trials.ts';
+
+const usage = `Damages one file in a stopped node's real data directory, starts the node, and checks the result.
+
+  npm run damage                      seeds 1 to 1000
+  npm run damage -- --seeds 17        one trial
+  npm run damage -- --seeds 1..50 --only flipped-bit --files meta/
+
+  --only KIND,...  ${damageKinds.join(', ')}
+  --files PREFIX   damage only files whose path in the data directory starts with this
+
+Each trial must end in a repair, a refusal to start that names the file and the fix, or no effect. A partition
+without a second copy may also refuse to serve. Exits with 1 after a crash, a hang or a wrong read, and leaves
+that trial's files in test-results. A seed fixes the choices, but the files differ a little between runs.`;
+
+const { values } = parseToolOptions(usage, {
+  options: {
+    seeds: { type: 'string', default: '1..1000' },
+    only: { type: 'string', default: damageKinds.join() },
+    files: { type: 'string', default: '' },
+  },
+});
+
+const [, first, last = first] = /^(\d+)(?:\.\.(\d+))?$/.exec(values.seeds) ?? [];
+if (!(Number(first) <= Number(last)))
+  throw new Error(`--seeds ${values.seeds}: expected a number, or a range such as 1..1000`);
+const kinds = values.only.split(',') as DamageKind[];
+const unknown = kinds.find((kind) => !damageKinds.includes(kind));
+if (unknown !== undefined) throw new Error(`--only: unknown kind "${unknown}"; see --help`);
+
+const root = mkdtempSync(join(tmpdir(), 'highwater-damage-'));
+process.on('exit', () => rmSync(root, { recursive: true, force: true }));
+const cluster = await DamageCluster.create(root);
+const contents = await prepareData(cluster);
+const counts = new Map<string, number>();
+for (let seed = Number(first); seed <= Number(last); seed++) {
+  const result = await runTrial(cluster, contents, { seed, kinds, prefix: values.files });
+  const { ending, kind, file, details, outcome, evidence } = result;
+  counts.set(outcome, (counts.get(outcome) ?? 0) + 1);
+  process.stdout.write(
+    `seed ${seed}: ${ending}, ${kind} ${file} ${details}: ${outcome} ${evidence}\n`,
+  );
+  if (outcome === 'FAILED') cpSync(root, `test-results/damage-${seed}`, { recursive: true });
+}
+process.stdout.write(
+  `${Array.from(counts, ([outcome, count]) => `${count} ${outcome}`).join(', ')}\n`,
+);
+process.exit(counts.has('FAILED') ? 1 : 0);

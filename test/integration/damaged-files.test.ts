@@ -1,0 +1,32 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { DamageCluster } from '../damage/damage-cluster.ts';
+import { prepareData, runTrial } from '../damage/trials.ts';
+
+describe('a node whose real files were damaged while it was down', () => {
+  let cluster: DamageCluster;
+  let contents: Awaited<ReturnType<typeof prepareData>>;
+  beforeAll(async () => {
+    cluster = await DamageCluster.create(await mkdtemp(join(tmpdir(), 'highwater-damage-')));
+    contents = await prepareData(cluster);
+  }, 120_000);
+  afterAll(async () => {
+    await cluster.killAll();
+    await rm(cluster.root, { recursive: true });
+  });
+
+  it.each([
+    ['flipped-bit', 'meta/data.mdb'],
+    ['zeroed-block', 'meta/data.mdb'],
+    ['old-file', 'meta/data.mdb'],
+    ['shortened-file', 'index/data.mdb'],
+    ['deleted-folder', 'logs/'],
+    ['flipped-bit', 'identity'],
+    ['old-directory', ''],
+  ] as const)('repairs itself or refuses to start after the damage %s %s', async (kind, prefix) => {
+    const result = await runTrial(cluster, contents, { seed: 1, kinds: [kind], prefix });
+    expect(result.outcome, JSON.stringify(result)).not.toBe('FAILED');
+  });
+});
