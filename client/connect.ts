@@ -91,6 +91,7 @@ export async function createClientRuntime(options: ConnectOptions): Promise<Clie
   const runtime = {
     clock: nodeClock,
     random: nodeRandom,
+    measuredRoundTripMs: (address?: string) => grpc.roundTrips.msTo(address),
     tracing: await selectTracing(options, log),
     isEncrypted: tls !== undefined,
     hasCertificate,

@@ -24,10 +24,11 @@ import type {
 } from '../../proto/runtime/rpc.ts';
 import type { LogRuntime } from '../client-log.ts';
 import type { Tracing } from '../tracing.ts';
+import type { MeasuresDistance } from './distance.ts';
 import { defaultProbeTimeoutMs, probeBroker } from './liveness.ts';
 
 /** The client's access to the outside world. The simulator supplies its own. */
-export interface ClientRuntime extends LogRuntime {
+export interface ClientRuntime extends LogRuntime, MeasuresDistance {
   readonly random: Random;
   readonly connector: RpcConnector;
   /** Set if the application uses OpenTelemetry. */

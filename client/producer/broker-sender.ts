@@ -32,6 +32,7 @@ interface BrokerSenderOptions {
   readonly address: string;
   readonly clock: Clock;
   readonly channels: ConnectionPool;
+  readonly roundTripMs: () => number;
   /** How long the broker may wait for replication before it fails a request. */
   readonly requestTimeoutMs: number;
   /** False while the codec is being loaded. */
@@ -149,7 +150,7 @@ export class BrokerSender implements PartitionLeader {
 
   /** Sends requests for as long as batches are ready and the linger policy allows. */
   pump(): void {
-    const { clock, isReady, areAllIdle } = this.#options;
+    const { clock, isReady, areAllIdle, roundTripMs } = this.#options;
     while (this.#isWritable && isReady()) {
       const nowMs = clock.now();
       const load = {
@@ -159,6 +160,7 @@ export class BrokerSender implements PartitionLeader {
         batchesInFlight: this.#batchesInFlight,
         bytesReady: 0,
         lingeredMs: nowMs - (this.#lingerStartMs ?? nowMs),
+        roundTripMs: roundTripMs(),
       };
       const enough = isWindowFull(load) ? 1 : limits.targetRpcMessageBytes;
       load.bytesReady = this.#countReadyBytes(nowMs, enough);

@@ -10,6 +10,7 @@ import { findCodec, loadCompression } from '../../proto/records/compression/code
 import { compressionId } from '../../proto/records/compression-id.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { describeCause, stallMs } from '../client-log.ts';
+import { roundTripMs } from '../connection/distance.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { BrokerSender } from './broker-sender.ts';
@@ -209,6 +210,7 @@ export class Sender {
       address,
       clock: runtime.clock,
       channels,
+      roundTripMs: () => roundTripMs(runtime, address),
       requestTimeoutMs,
       probeAfterMs,
       codec: () => findCodec(compressionId(compression)),

@@ -17,6 +17,7 @@ import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/tick.ts';
 import type { ConnectionPool } from '../connection/connection-pool.ts';
+import { roundTripMs } from '../connection/distance.ts';
 import { LivenessMonitor } from '../connection/liveness.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { type CreditHolder, decideGrants } from './core/credit.ts';
@@ -26,6 +27,7 @@ interface FetchConnectionOptions {
   readonly address: string;
   readonly channels: ConnectionPool;
   readonly clock: Clock;
+  readonly roundTripMs: () => number;
   readonly level: ReadLevel;
   /** One monitor per broker, kept across reconnects. */
   readonly monitors: Map<NodeId, LivenessMonitor>;
@@ -78,6 +80,10 @@ export class FetchConnection implements CreditHolder {
 
   get credit(): number {
     return this.#credit;
+  }
+
+  get roundTripMs(): number {
+    return this.#options.roundTripMs();
   }
 
   start(read: PartitionRead): void {
@@ -167,6 +173,7 @@ export class FetchConnections {
       address,
       channels: context.channels,
       clock: context.runtime.clock,
+      roundTripMs: () => roundTripMs(context.runtime, address),
       level,
       monitors: this.#monitors,
       onMessage,

@@ -27,8 +27,14 @@ export const limits = {
 
   // gRPC connections and calls
 
-  /** HTTP/2 flow-control window. Node's http2 deadlocks above about 3 MiB in both directions. */
+  /** The initial HTTP/2 receive window of a connection and of each of its streams. */
   rpcWindowBytes: 1 * MiB,
+  /**
+   * A window follows the bandwidth-delay product up to this size, but only in one direction of a
+   * connection between two Node processes. Node 20's http2 stops reading while a write is blocked,
+   * so two peers deadlock if each may send more than the kernel's socket buffers hold.
+   */
+  maxRpcWindowBytes: 32 * MiB,
   /** Concurrent streams per gRPC connection. HTTP/2 itself rejects more. */
   maxRpcStreamsPerConnection: 256,
   /** Time spent on clients and background work per event-loop tick. The rest waits for the next tick. */
@@ -69,7 +75,10 @@ export const limits = {
   rpcKeepaliveTimeoutMs: 5_000,
   /** A client connection without calls or requests is closed after this time. */
   maxRpcConnectionIdleMs: 600_000,
-  /** Bytes of partial or undelivered request messages across all calls of a server. */
+  /**
+   * Bytes of partial or undelivered request messages across all calls of a server, including what
+   * paused streams have received beyond their initial window. Windows may grow by half of it in all.
+   */
   maxRpcReceiveBytes: 128 * MiB,
   /** Open health calls by unauthenticated clients. Large enough for one per connection. */
   maxRpcUnauthenticatedCalls: 5120,

@@ -1,8 +1,5 @@
 /** Estimates the round trip of a connection, for the timeouts that must follow the distance. */
 
-/** A few seconds of heartbeats. */
-const windowSize = 16;
-
 /**
  * The shortest of the latest samples. A pause, a busy event loop or a queue can only lengthen a
  * sample, so the shortest is the closest to the network's own delay. The estimate falls at once, and
@@ -10,7 +7,13 @@ const windowSize = 16;
  */
 export class RoundTripEstimate {
   readonly #samplesMs: number[] = [];
+  readonly #windowSize: number;
   #ms: number | undefined;
+
+  /** The default is a few seconds of heartbeats. */
+  constructor(windowSize = 16) {
+    this.#windowSize = windowSize;
+  }
 
   /** Undefined before the first sample. */
   get ms(): number | undefined {
@@ -19,7 +22,7 @@ export class RoundTripEstimate {
 
   /** False while a single stall could account for every sample. */
   get isSettled(): boolean {
-    return this.#samplesMs.length === windowSize;
+    return this.#samplesMs.length === this.#windowSize;
   }
 
   add(sampleMs: number): void {

@@ -21,10 +21,16 @@ interface LeaderLoad {
   readonly bytesReady: number;
   /** How long the oldest ready batch has been held back. */
   readonly lingeredMs: number;
+  readonly roundTripMs: number;
 }
 
 /** Per leader. */
 const maxRequestsInFlight = 64;
+/**
+ * What is on the wire does not load the leader, so the limits on requests in flight grow with the
+ * round trip beyond `fromMs`. At most they allow as much as the largest HTTP/2 window.
+ */
+const distance = { fromMs: 10, maxFactor: 4 };
 /**
  * The fixed cost of a batch to a replica, expressed in bytes. Without it, a producer with many
  * partitions would fill the window with thousands of tiny batches instead of letting them grow.
@@ -44,11 +50,10 @@ export function shouldSend(load: LeaderLoad): boolean {
 }
 
 /** True if nothing may be sent before the next response. */
-export function isWindowFull(
-  load: Pick<LeaderLoad, 'requestsInFlight' | 'bytesInFlight' | 'batchesInFlight'>,
-): boolean {
-  if (load.requestsInFlight >= maxRequestsInFlight) return true;
+export function isWindowFull(load: LeaderLoad): boolean {
+  const factor = Math.min(Math.max(1, load.roundTripMs / distance.fromMs), distance.maxFactor);
+  if (load.requestsInFlight >= factor * maxRequestsInFlight) return true;
   // Data beyond the stream's buffer would only queue in the transport, where it cannot be batched.
   const costInFlight = load.bytesInFlight + load.batchesInFlight * batchCostBytes;
-  return costInFlight >= 2 * limits.maxRpcStreamBufferBytes;
+  return costInFlight >= factor * 2 * limits.maxRpcStreamBufferBytes;
 }

@@ -8,9 +8,19 @@
 export interface CreditHolder {
   /** Unused credit in bytes. Negative after a batch that exceeded it. */
   readonly credit: number;
+  readonly roundTripMs: number;
 }
 
-/** Tops up the streams that have used half of their share, as far as the budget allows. */
+/**
+ * Credit that waits to be granted is missing from the link. Beyond this round trip, that costs more
+ * than the messages of smaller grants do.
+ */
+const distantMs = 10;
+
+/**
+ * Tops up the streams that have used half of their share, or a sixteenth if their broker is distant,
+ * as far as the budget allows.
+ */
 export function decideGrants<Stream extends CreditHolder>(
   streams: readonly Stream[],
   maxBytes: number,
@@ -27,7 +37,8 @@ export function decideGrants<Stream extends CreditHolder>(
     const wanted = share - stream.credit;
     const isStarved = stream.credit <= 0 && bytesQueued < share;
     const isShort = free <= 0 || (wanted > free && stream.credit > 0);
-    if (stream.credit > share / 2 || (isShort && !isStarved)) continue;
+    const isEarly = stream.roundTripMs > distantMs && Math.min(wanted, free) >= share / 16;
+    if (!isEarly && (stream.credit > share / 2 || (isShort && !isStarved))) continue;
     // Repay an overdraft on top of the free budget. A stream left below zero would receive nothing,
     // so nothing would trigger its next grant.
     const debt = Math.max(0, -stream.credit);

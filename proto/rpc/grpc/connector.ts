@@ -18,10 +18,15 @@ import { CallChannel } from '../channel.ts';
 import type { RpcStatus } from '../status.ts';
 import type { ClientTransport, ClientTransportListener, OutgoingCall } from '../transport.ts';
 import { fromGrpcStatus, headersToMetadata, toGrpcStatusCode } from './metadata.ts';
+import { ReceiveWindow } from './receive-window.ts';
+import { ServerRoundTrips } from './round-trips.ts';
 import {
+  type ClientSession,
+  countResponseBytes,
   type GrpcCall,
   omitIpServerName,
   preventLateStart,
+  timePings,
   trackConnections,
   useDnsResolver,
   wasSent,
@@ -48,7 +53,7 @@ export interface GrpcConnectorOptions {
   readonly logger?: Logger;
   /** Called before each new connection, so renewed certificates take effect. Omit for plaintext. */
   readonly tls?: () => ClientTls;
-  /** The HTTP/2 receive window. Raise it only if bulk data flows in one direction. */
+  /** The initial HTTP/2 receive window. Raise it only if bulk data flows in one direction. */
   readonly windowBytes?: number;
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
@@ -62,6 +67,7 @@ interface OpenChannel {
 
 /** Opens channels over grpc-js. Every channel has a connection of its own. */
 export class GrpcConnector implements RpcConnector {
+  readonly roundTrips: ServerRoundTrips;
   readonly #options: GrpcConnectorOptions;
   readonly #logger: Logger;
   readonly #dns: DnsResolver;
@@ -70,18 +76,19 @@ export class GrpcConnector implements RpcConnector {
     this.#options = options;
     this.#logger = options.logger ?? silentLogger;
     this.#dns = new DnsResolver(options.clock, this.#logger);
+    this.roundTrips = new ServerRoundTrips(options.clock);
     void verifyRopeSupport(this.#logger);
   }
 
   connect(address: string, purpose: string): RpcChannel {
     const { clock, tls, onInvariantViolation } = this.#options;
-    let current = this.#openChannel(address, tls?.());
+    let current = this.#openChannel(address, purpose, tls?.());
     return new CallChannel({
       address,
       clock,
       errorSink: { logger: this.#logger.with({ address, purpose }), onInvariantViolation },
       open: (call, listener) => {
-        current = this.#refreshTls(address, current);
+        current = this.#refreshTls(address, purpose, current);
         return new GrpcClientTransport(current.channel, call, listener);
       },
       closeConnection: () => {
@@ -91,13 +98,15 @@ export class GrpcConnector implements RpcConnector {
     });
   }
 
-  #openChannel(address: string, tls: ClientTls | undefined): OpenChannel {
+  #openChannel(address: string, purpose: string, tls: ClientTls | undefined): OpenChannel {
     const credentials =
       tls === undefined ? ChannelCredentials.createInsecure() : createChannelCredentials(tls);
     omitIpServerName(credentials);
     const channel = new Channel(address, credentials, this.#channelOptions(tls));
     useDnsResolver(channel, this.#dns);
-    const endConnections = trackConnections(channel, this.#options.clock);
+    const endConnections = trackConnections(channel, this.#options.clock, (session) =>
+      this.#measure(session, address, purpose),
+    );
     const close = (): void => {
       channel.close();
       endConnections();
@@ -105,14 +114,26 @@ export class GrpcConnector implements RpcConnector {
     return { channel, tls, close };
   }
 
+  /**
+   * Only a fetch connection's window grows. Its requests are small, so it cannot deadlock, and its
+   * memory is limited by what the client has asked for.
+   */
+  #measure(session: ClientSession, address: string, purpose: string): void {
+    const { clock } = this.#options;
+    timePings(session, clock, (ms) => this.roundTrips.record(address, ms));
+    if (purpose !== 'fetch') return;
+    const window = new ReceiveWindow(session, clock);
+    countResponseBytes(session, (bytes) => window.onData(bytes));
+  }
+
   /** Replaces the channel if its TLS settings changed, unless it is connected or connecting. */
-  #refreshTls(address: string, current: OpenChannel): OpenChannel {
+  #refreshTls(address: string, purpose: string, current: OpenChannel): OpenChannel {
     if (current.tls === undefined) return current;
     const state = current.channel.getConnectivityState(false);
     if (state === connectivityState.READY || state === connectivityState.CONNECTING) return current;
     const tls = this.#options.tls?.() ?? current.tls;
     if (isSameTls(tls, current.tls)) return current;
-    const next = this.#openChannel(address, tls);
+    const next = this.#openChannel(address, purpose, tls);
     current.close();
     return next;
   }

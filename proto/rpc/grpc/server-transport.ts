@@ -19,6 +19,7 @@ import type {
 } from '../transport.ts';
 import type { AdmittedCall, CallAdmission } from './admission.ts';
 import { metadataToHeaders, statusToTrailers, toGrpcStatusCode } from './metadata.ts';
+import type { ReceiveWindow } from './receive-window.ts';
 import { CompressionFlags, type Decompress } from './shims/decompression.ts';
 import {
   type DirectStream,
@@ -28,15 +29,18 @@ import {
 } from './shims/direct-write.ts';
 import { resetSoon } from './shims/http2-teardown.ts';
 import { ropeSupport, toGrpcMessage } from './shims/rope.ts';
-import type { ServerHttp2Stream } from './shims/server-internals.ts';
+import { onArrival, type ServerHttp2Stream } from './shims/server-internals.ts';
 
 const noErrorCode = 0;
 /** The HTTP/2 error code that gRPC clients report as RESOURCE_EXHAUSTED. */
 const enhanceYourCalm = 11;
+/** What any paused stream may hold: its initial window, and what Node reads before it pauses. */
+const unchargedBacklogBytes = limits.rpcWindowBytes + 128 * 1024;
 
 /** State captured from an HTTP/2 stream before grpc-js turns it into a call. */
 export interface ArrivingStream {
   readonly http2Stream: ServerHttp2Stream;
+  readonly window: ReceiveWindow | undefined;
   /** Undefined if the call does not use compression. */
   readonly decompress: Decompress | undefined;
 }
@@ -60,6 +64,8 @@ export class GrpcServerTransport implements ServerTransport {
   readonly #options: ServerTransportOptions;
   readonly #requestMemory: BudgetAccount;
   readonly #responseMemory: BudgetAccount;
+  /** What the stream has received but not read. That stays in memory until the stream is gone. */
+  readonly #backlogMemory: BudgetAccount;
   readonly #flags = new CompressionFlags();
   readonly #direct: DirectStream | undefined;
   #listener: ServerTransportListener | undefined;
@@ -83,10 +89,14 @@ export class GrpcServerTransport implements ServerTransport {
     const slot = options.admission.slotOf(options.http2Stream);
     this.#requestMemory = options.requestBudget.open(remote, slot, () => this.#rejectOverloaded());
     this.#responseMemory = options.responseBudget.open(remote, slot, () => this.#abort());
+    this.#backlogMemory = options.requestBudget.open(remote, slot, () => this.#discardBacklog());
+    if (options.http2Stream !== undefined)
+      onArrival(options.http2Stream, () => this.#countBacklog());
     // Attached after grpc-js has paused the stream, so it does not set the stream flowing.
     options.http2Stream?.on('data', (chunk) => this.#onData(chunk));
     options.http2Stream?.once('close', () => {
       this.#releaseRequests();
+      this.#backlogMemory.close();
       this.#responseMemory.close();
       this.#admitted?.account.close();
     });
@@ -178,10 +188,28 @@ export class GrpcServerTransport implements ServerTransport {
 
   #onData(chunk: Buffer): void {
     if (this.#options.decompress !== undefined) this.#flags.scan(chunk);
+    this.#options.window?.onData(chunk.length);
+    this.#countBacklog();
     this.#requestMemory.charge(chunk.length);
     if (this.#admitted?.isAuthenticated !== false) return;
     this.#unauthenticatedBytes += chunk.length;
     if (this.#unauthenticatedBytes > limits.maxRpcUnauthenticatedBytes) this.#abort();
+  }
+
+  /** A grown window lets a paused stream hold more, so the difference is charged. */
+  #countBacklog(): void {
+    const { http2Stream, window } = this.#options;
+    const bytes = Math.max(0, (http2Stream?.readableLength ?? 0) - unchargedBacklogBytes);
+    this.#backlogMemory.set(bytes);
+    // The window was granted once per connection, but several streams are each filling it.
+    if (bytes > 0 && this.#backlogMemory.connectionUsed > 2 * (window?.bytes ?? 0)) window?.reset();
+  }
+
+  /** A stream that was only reset would keep its backlog for as long as the client does not read. */
+  #discardBacklog(): void {
+    const stream = this.#options.http2Stream;
+    this.#abort();
+    if (stream !== undefined) resetSoon(stream, () => stream.destroy());
   }
 
   #onMessage(message: Buffer): void {

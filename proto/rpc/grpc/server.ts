@@ -32,6 +32,7 @@ import { CallAcceptor, HandlerTable } from '../call-acceptor.ts';
 import { type AuthenticateCall, CallAdmission } from './admission.ts';
 import type { SchemaFiles } from './descriptor-index.ts';
 import { HealthService } from './health.ts';
+import { ReceiveWindow } from './receive-window.ts';
 import { addReflection } from './reflection.ts';
 import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
 import { Decompressor } from './shims/decompression.ts';
@@ -39,6 +40,7 @@ import { verifyRopeSupport } from './shims/rope.ts';
 import {
   askToLeave,
   hookSessions,
+  mayDeadlock,
   registerRawMethod,
   SessionTracker,
   setStreamWindow,
@@ -74,7 +76,6 @@ export interface GrpcServerLimits {
   readonly handshakeMs?: number;
   readonly keepaliveMs?: number;
   readonly keepaliveTimeoutMs?: number;
-  readonly windowBytes?: number;
 }
 
 /** How long a stopping server waits for the statuses of cancelled calls to be delivered. */
@@ -93,6 +94,10 @@ export class GrpcServer implements RpcServer {
   readonly #listenerByPort = new Map<number | undefined, string | undefined>();
   readonly #requestBudget: MemoryBudget;
   readonly #responseBudget: MemoryBudget;
+  /** The growth of receive windows. Honest clients that fill it leave room in the request budget. */
+  readonly #windowBudget: MemoryBudget;
+  readonly #windows = new WeakMap<object, ReceiveWindow>();
+  #sessionCount = 0;
   readonly #admission: CallAdmission;
   readonly #openLane: OpenLane;
   readonly #decompressor = new Decompressor();
@@ -125,6 +130,7 @@ export class GrpcServer implements RpcServer {
       this.#overrides.maxReceiveBytes ?? limits.maxRpcReceiveBytes,
       (remote) => this.#logEviction('buffered requests', remote),
     );
+    this.#windowBudget = new MemoryBudget(this.#requestBudget.limit / 2);
     this.#responseBudget = new MemoryBudget(
       this.#overrides.maxUnreadResponseBytes ?? limits.maxRpcUnreadResponseBytes,
       (remote) => this.#logEviction('unread responses', remote),
@@ -174,7 +180,7 @@ export class GrpcServer implements RpcServer {
     await verifyRopeSupport(this.#logger);
     if (this.#options.schema !== undefined) addReflection(this.#handlers, this.#options.schema);
     for (const path of this.#handlers.paths()) registerRawMethod(this.#server, path);
-    const windowBytes = this.#overrides.windowBytes ?? limits.rpcWindowBytes;
+    const windowBytes = limits.rpcWindowBytes;
     const missing = setStreamWindow(this.#server, windowBytes) ? [] : ['commonServerOptions'];
     // The port acceptor terminates TLS. grpc-js still reads client certificates from its sockets.
     this.#injector = this.#server.createConnectionInjector(ServerCredentials.createInsecure());
@@ -186,10 +192,19 @@ export class GrpcServer implements RpcServer {
           if (slot === undefined) return;
           slot.onOverdue = () => askToLeave(session);
           this.#admission.onSession(session, slot);
+          const budget = this.#windowBudget;
+          const memory = { budget, account: budget.open(String(++this.#sessionCount), slot) };
+          this.#windows.set(session, new ReceiveWindow(session, this.#options.clock, memory));
         },
         onStream: (http2Stream, headers) => {
           this.#admission.onStream(http2Stream);
-          this.#arriving = { http2Stream, decompress: this.#decompressor.takeOver(headers) };
+          const window = http2Stream.session && this.#windows.get(http2Stream.session);
+          if (mayDeadlock(http2Stream, headers)) window?.forbidGrowth();
+          this.#arriving = {
+            http2Stream,
+            window,
+            decompress: this.#decompressor.takeOver(headers),
+          };
         },
       }),
     );

@@ -11,6 +11,7 @@ import {
 import { type Address, isIpAddress } from '../../../model/host-port.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import type { DnsResolver } from '../../../runtime/node/dns-resolver.ts';
+import type { WindowSession } from '../receive-window.ts';
 import { type ClosingSocket, linger } from './http2-teardown.ts';
 
 /** A raw call, without the Node streams that grpc-js adds, which would read 16 messages ahead. */
@@ -24,8 +25,13 @@ interface CredentialsInternals {
   _createSecureConnector?(...args: readonly unknown[]): SecureConnector;
 }
 
+/** The part of `ClientHttp2Session` that is used here. */
+export interface ClientSession extends WindowSession {
+  request(...args: readonly unknown[]): NodeJS.EventEmitter;
+}
+
 interface Transport {
-  readonly session?: { request(...args: readonly unknown[]): NodeJS.EventEmitter };
+  readonly session?: ClientSession;
   /** Fails the open calls as if the connection were lost. The next call reconnects. */
   handleDisconnect?(): void;
 }
@@ -102,8 +108,13 @@ export function useDnsResolver(channel: Channel, dns: DnsResolver): void {
 /**
  * Tracks a channel's sockets and connection attempts, and returns a function that ends them.
  * Otherwise, an unresponsive peer would keep them, and the process, alive after the channel closes.
+ * `onSession` gets each new connection before its first call.
  */
-export function trackConnections(channel: Channel, clock: Clock): () => void {
+export function trackConnections(
+  channel: Channel,
+  clock: Clock,
+  onSession: (session: ClientSession) => void,
+): () => void {
   const pool = (channel as unknown as ChannelInternals).internalChannel?.subchannelPool;
   const find = pool?.getOrCreateSubchannel?.bind(pool);
   if (pool === undefined || find === undefined) return () => undefined;
@@ -121,7 +132,12 @@ export function trackConnections(channel: Channel, clock: Clock): () => void {
       const attempt = new AbortController();
       attempts.add(attempt);
       const connecting = connect({ ...address, signal: attempt.signal }, ...others);
-      return connecting.then(reconnectWhenOutOfStreamIds).finally(() => attempts.delete(attempt));
+      return connecting
+        .then((transport) => {
+          if (transport.session !== undefined) onSession(transport.session);
+          return reconnectWhenOutOfStreamIds(transport);
+        })
+        .finally(() => attempts.delete(attempt));
     };
   };
   pool.getOrCreateSubchannel = (...args) => {
@@ -150,6 +166,34 @@ function reconnectWhenOutOfStreamIds(transport: Transport): Transport {
   };
   session.request = (...args) => request(...args).on('error', onError);
   return transport;
+}
+
+/** Pings at once, and reports the duration of that and every later ping, such as the keepalives. */
+export function timePings(
+  session: ClientSession,
+  clock: Clock,
+  record: (ms: number) => void,
+): void {
+  const ping = session.ping?.bind(session);
+  if (ping === undefined) return;
+  session.ping = (done) => {
+    const sentMs = clock.now();
+    return ping((error) => {
+      if (!error) record(clock.now() - sentMs);
+      done(error);
+    });
+  };
+  try {
+    session.ping(() => undefined);
+  } catch {
+    // The session has already closed, or this runtime cannot ping. Nothing is measured then.
+  }
+}
+
+/** Reports the response bytes of every call on a connection as they are read. */
+export function countResponseBytes(session: ClientSession, count: (bytes: number) => void): void {
+  const request = session.request.bind(session);
+  session.request = (...args) => request(...args).on('data', ({ length }: Buffer) => count(length));
 }
 
 /** Keeps a connector's sockets in `sockets` while they are open. */

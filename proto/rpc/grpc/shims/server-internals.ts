@@ -11,13 +11,14 @@ import type {
   ServerInterceptingCallInterface,
   ServerInterceptor,
 } from '@grpc/grpc-js';
+import { limits } from '../../../model/limits.ts';
 import type { Clock } from '../../../runtime/clock.ts';
+import type { WindowSession } from '../receive-window.ts';
 import { type ClosingSocket, linger } from './http2-teardown.ts';
 import { dropOversizedTimeout } from './timeouts.ts';
 
 /** The part of `Http2Session` that is used here. */
-interface ServerSession {
-  readonly destroyed: boolean;
+interface ServerSession extends WindowSession {
   readonly socket?:
     | {
         /** Returns the real socket, which the session otherwise hides behind a proxy. */
@@ -25,7 +26,7 @@ interface ServerSession {
       }
     | undefined;
   readonly state?: { readonly effectiveLocalWindowSize?: number } | undefined;
-  setLocalWindowSize?(bytes: number): void;
+  readonly remoteSettings?: { readonly initialWindowSize?: number } | undefined;
   destroy(...given: readonly unknown[]): void;
   goaway(code?: number, lastStreamId?: number): void;
   once(event: 'goaway' | 'close', listener: () => void): unknown;
@@ -34,14 +35,18 @@ interface ServerSession {
 /** The part of `ServerHttp2Stream` that is used here. */
 export interface ServerHttp2Stream {
   /** Undefined once the stream is destroyed. */
-  readonly session?: Pick<ServerSession, 'destroy' | 'once'> | undefined;
+  readonly session?: Pick<ServerSession, 'destroy' | 'once' | 'remoteSettings'> | undefined;
   readonly destroyed: boolean;
   readonly closed: boolean;
   /** The peer reset the stream, or the connection broke, before this side ended. */
   readonly aborted: boolean;
   /** Bytes written but not yet sent. */
   readonly writableLength: number;
+  /** Bytes received but not yet read. */
+  readonly readableLength: number;
+  push(chunk: Buffer | null): boolean;
   close(code: number): void;
+  destroy(): unknown;
   once(event: 'wantTrailers' | 'close', listener: () => void): unknown;
   on(event: 'data', listener: (chunk: Buffer) => void): unknown;
 }
@@ -119,6 +124,30 @@ export function hookSessions(server: Server, hooks: SessionHooks): string[] {
  */
 function skipResponseIfClosed(stream: ServerHttp2Stream): void {
   if (stream.destroyed || stream.closed) Object.assign(stream, { respond: () => undefined });
+}
+
+/**
+ * Calls `listener` whenever data arrives on a stream, even a paused one. Node reopens the
+ * connection's window for such data, so every stream of a connection can buffer a window of its own.
+ */
+export function onArrival(stream: ServerHttp2Stream, listener: () => void): void {
+  const push = stream.push.bind(stream);
+  stream.push = (chunk) => {
+    const wantsMore = push(chunk);
+    listener();
+    return wantsMore;
+  };
+}
+
+/**
+ * True for a Node client that has opened its own window wide. If the server did so too, the two
+ * could deadlock (see `limits.maxRpcWindowBytes`). Other clients keep reading while they write.
+ */
+export function mayDeadlock(stream: ServerHttp2Stream, headers: Record<string, unknown>): boolean {
+  return (
+    (stream.session?.remoteSettings?.initialWindowSize ?? 0) > limits.rpcWindowBytes &&
+    /grpc-node|connect-es/.test(String(headers['user-agent']))
+  );
 }
 
 /** Tracks the open HTTP/2 sessions of a server and makes sure that their sockets get closed. */

@@ -9,6 +9,7 @@ const idle = {
   batchesInFlight: 0,
   bytesReady: 1,
   lingeredMs: 0,
+  roundTripMs: 0,
 };
 
 describe('the linger policy', () => {
@@ -37,6 +38,14 @@ describe('the linger policy', () => {
     expect(shouldSend({ ...full, requestsInFlight: 1_000 })).toBe(false);
     const bytesInFlight = 100 * limits.maxRpcStreamBufferBytes;
     expect(shouldSend({ ...full, requestsInFlight: 1, bytesInFlight })).toBe(false);
+  });
+
+  it('allows more in flight to a distant leader, up to the largest window', () => {
+    const busy = { ...idle, areAllIdle: false, lingeredMs: maxLingerMs, requestsInFlight: 100 };
+    const bytesInFlight = limits.maxRpcWindowBytes / 2;
+    expect(shouldSend({ ...busy, bytesInFlight, roundTripMs: 2 })).toBe(false);
+    expect(shouldSend({ ...busy, bytesInFlight, roundTripMs: 80 })).toBe(true);
+    expect(shouldSend({ ...busy, bytesInFlight: 2 * bytesInFlight, roundTripMs: 900 })).toBe(false);
   });
 
   it('counts many small batches against the in-flight limit', () => {

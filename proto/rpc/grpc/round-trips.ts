@@ -1,0 +1,35 @@
+/** The round trips to the servers that a connector is connected to, measured with HTTP/2 pings. */
+import { RoundTripEstimate } from '../../model/round-trip.ts';
+import type { Clock } from '../../runtime/clock.ts';
+
+/** Few, because an idle connection pings only every ten seconds. */
+const keptSamples = 3;
+/** Keepalive pings measure every open connection several times within this time. */
+const lifetimeMs = 60_000;
+/** A longer time is a stall rather than a distance, and must not stretch timeouts without bound. */
+const maxRoundTripMs = 1_000;
+
+export class ServerRoundTrips {
+  readonly #clock: Clock;
+  readonly #byAddress = new Map<string, { estimate: RoundTripEstimate; atMs: number }>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  record(address: string, tookMs: number): void {
+    const atMs = this.#clock.now();
+    for (const [other, known] of this.#byAddress)
+      if (atMs - known.atMs > lifetimeMs) this.#byAddress.delete(other);
+    const estimate = this.#byAddress.get(address)?.estimate ?? new RoundTripEstimate(keptSamples);
+    estimate.add(Math.min(tookMs, maxRoundTripMs));
+    this.#byAddress.set(address, { estimate, atMs });
+  }
+
+  /** Without an address, or for one that was never measured, the longest to any. At first 0. */
+  msTo(address?: string): number {
+    const known = address === undefined ? undefined : this.#byAddress.get(address);
+    if (known !== undefined) return known.estimate.ms ?? 0;
+    return Math.max(0, ...Array.from(this.#byAddress.keys(), (other) => this.msTo(other)));
+  }
+}
