@@ -233,6 +233,11 @@ export function hasEnd({ follow, to }: RangeOptions): boolean {
   return follow === false || to !== undefined;
 }
 
+/** Whether the read ends exactly where the log does when it starts. */
+export function readsToLogEnd({ follow, to }: RangeOptions): boolean {
+  return to === undefined ? follow === false : to === 'latest';
+}
+
 /** Retries a lookup indefinitely for an unbounded reader, which also waits out leader outages. */
 export async function retryIfUnbounded<Result>(
   options: RangeOptions,

@@ -27,6 +27,7 @@ import type { FetchedChunk } from './fetch-buffer.ts';
 import { Fetcher } from './fetcher.ts';
 import {
   hasEnd,
+  readsToLogEnd,
   resolveRange,
   resolveStart,
   retryIfUnbounded,
@@ -95,7 +96,8 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
       session: this.#session,
       readFrom,
       rack: options.rack,
-      level,
+      // The lookup of the log end is linearizable, and the fetch waits for that end.
+      level: level === 'linearizable' && readsToLogEnd(options) ? 'leader' : level,
       isolation,
       maxPrefetchBytes,
       ...(onOutOfRange === 'fail'
