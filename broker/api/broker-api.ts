@@ -94,6 +94,7 @@ export function createBrokerApi(options: BrokerApiOptions): BrokerApi {
   const transactions = new TransactionApi(dependencies);
   produce.addCheck(({ hosted: { topic } }) => refuseIfClosed(topic.name, topic.guardLock));
   produce.addCheck((candidate) => transactions.checkAppend(candidate));
+  produce.setAckCheck((candidate) => transactions.checkAck(candidate));
   const offsets = new OffsetsApi(dependencies);
   const guards = new GuardVerifier(dependencies);
   produce.addCheck((candidate) => guards.check(candidate));

@@ -232,6 +232,7 @@ export function queueHost(
           );
           return leader.commit();
         },
+        waitUntilReplicated: () => leader.commit(),
       };
     },
     *unresolved() {

@@ -45,6 +45,7 @@ import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
 import type * as Schedules from '../sim/scenarios/schedule-faults.ts';
 import type * as StateQuotas from '../sim/scenarios/state-quotas.ts';
+import type * as TransactionFailovers from '../sim/scenarios/transaction-failovers.ts';
 import type * as Unreadable from '../sim/scenarios/unreadable-state.ts';
 import { importMutant } from './mutants.ts';
 
@@ -282,6 +283,15 @@ export const harnesses: readonly Harness[] = [
     lastSeed: 1,
     load: loader<typeof Failovers>('test/broker/coordinator/group/failover-run.ts', (module) =>
       module.runFailovers('native', 2_000),
+    ),
+  },
+  {
+    name: 'transaction-failovers',
+    areas: ['transaction'],
+    lastSeed: 10,
+    load: loader<typeof TransactionFailovers>(
+      'test/sim/scenarios/transaction-failovers.ts',
+      (module, seed) => Object.values(module.transactionFailovers)[seed - 1]?.(),
     ),
   },
   {

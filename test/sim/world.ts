@@ -53,6 +53,8 @@ export class World {
   readonly trace = new Trace();
   /** Coverage counters: how often each log event or named situation occurred. */
   readonly reached = new Map<string, number>();
+  /** Called for every event that a node logs. */
+  readonly logListeners: ((event: string, fields: object) => void)[] = [];
   readonly #checkers: Checker[] = [];
   #failure: Violation | undefined;
   #preemptsOneIn = 0;

@@ -180,7 +180,7 @@ export class GroupApi {
     context: RequestContext,
     request: CommitOffsetsRequest,
   ): Promise<CommitResult[]> {
-    const { metadata } = this.#options;
+    const { metadata, transactions } = this.#options;
     this.#authorize(context, 'read', request.group);
     const isUnknown = (ref: PartitionRef): boolean =>
       lookupError(metadata.image, ref) !== undefined;
@@ -198,13 +198,17 @@ export class GroupApi {
     const checked = await serveItems(context, request.offsets, (entry) =>
       this.#checkOffset(context, request, entry),
     );
+    const participant = { kind: 'group', key: request.group } as const;
     if (transaction !== undefined) {
-      const { guard } = this.#options.transactions;
-      const participant = { kind: 'group', key: request.group } as const;
+      const { guard } = transactions;
       // The last check and the write are in one tick, so no marker can come between them.
       while (!guard.admits(participant, transaction)) await guard.verify(participant, transaction);
     }
-    const commit = () => this.#commit(context, request, checked);
+    const commit = async (): Promise<CommitResult[]> => {
+      const written = this.#commit(context, request, checked);
+      const confirmed = transaction && transactions.guard.confirm(participant, transaction);
+      return (await Promise.all([written, confirmed]))[0];
+    };
     // Only an administrator's reset has a request ID.
     const action = request.requestId
       ? 'resetOffsets'

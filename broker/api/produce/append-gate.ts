@@ -37,6 +37,12 @@ export type AppendCheck = (
   candidate: AppendCandidate,
 ) => Failure | Promise<Failure | undefined> | undefined;
 
+/**
+ * Runs in the tick in which a transactional batch is appended or found to be a duplicate. The batch
+ * replicates meanwhile, and is acknowledged only if the check succeeds too.
+ */
+export type AckCheck = (candidate: AppendCandidate) => Promise<void>;
+
 interface Waiter<Candidate> {
   readonly candidate: Candidate;
   readonly key: string;

@@ -2,7 +2,7 @@
 
 import { copyUnpooled, shrinkToFit } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { createFailure, type Failure } from '../../../proto/model/failure.ts';
+import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { type BatchHeader, readBatchHeader } from '../../../proto/records/batch-header.ts';
@@ -27,6 +27,7 @@ import {
 import { authorizeLock } from '../lock/guard-verifier.ts';
 import type { RequestContext } from '../request.ts';
 import {
+  type AckCheck,
   type AppendCandidate,
   type AppendCheck,
   AppendGate,
@@ -90,6 +91,7 @@ const overloaded = {
 } as const;
 
 export class BatchAppender {
+  ackCheck: AckCheck | undefined;
   readonly #options: AppenderOptions;
   readonly #retryOrder: RetryOrder;
   readonly #gate: AppendGate<PlannedAppend>;
@@ -178,7 +180,8 @@ export class BatchAppender {
         failure,
       });
     const endBefore = replica.logEndOffset;
-    replica.produce(batch, header, append, this.#ackCallback(append));
+    if (isTransactional(header)) this.#produceAndCheck(append);
+    else replica.produce(batch, header, append, this.#ackCallback(append));
     // The result cannot tell whether the log grew: a duplicate can time out just like a new batch.
     if (replica.logEndOffset > endBefore)
       this.#options.admission.traffic.recordProduce(
@@ -186,6 +189,16 @@ export class BatchAppender {
         batch.length,
         header.recordCount,
       );
+  }
+
+  #produceAndCheck(append: PlannedAppend): void {
+    const acknowledge = this.#ackCallback(append);
+    append.hosted.replica.produce(append.batch, append.header, append, (result) => {
+      if (result.kind === 'failed') return acknowledge(result);
+      // A duplicate can get here before the check has started.
+      queueMicrotask(() => void checked.then((failure) => acknowledge(result, failure)));
+    });
+    const checked = Promise.resolve(this.ackCheck?.(append)).then(() => undefined, errorToFailure);
   }
 
   /** A method of its own, because a closure would retain every variable that its siblings use. */
@@ -198,8 +211,12 @@ export class BatchAppender {
     header: { maxTimestamp },
     index,
     response,
-  }: PlannedAppend): (result: ProduceResult) => void {
-    return (result) => {
+  }: PlannedAppend): (result: ProduceResult, refusal?: Failure) => void {
+    return (result, refusal) => {
+      if (refusal !== undefined) {
+        const failure = { ...refusal, maybeWritten: true };
+        return response.complete(index, { topicId, partition, failure });
+      }
       if (result.kind !== 'failed') {
         const { receipt } = result;
         const { logStartOffset } = replica;

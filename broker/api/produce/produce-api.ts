@@ -23,7 +23,7 @@ import type { Principal } from '../../security/authenticator.ts';
 import type { PendingWrites } from '../admission.ts';
 import { withLeaderHint } from '../hosted-partitions.ts';
 import type { ClientStream, RequestContext, StreamSession } from '../request.ts';
-import type { AppendCheck } from './append-gate.ts';
+import type { AckCheck, AppendCheck } from './append-gate.ts';
 import { type AwaitStoredRequest, type AwaitStoredResult, awaitStored } from './await-stored.ts';
 import {
   type AppenderOptions,
@@ -92,6 +92,11 @@ export class ProduceApi {
   /** Adds a check that every new batch must pass on the leader. */
   addCheck(check: AppendCheck): void {
     this.#appender.addCheck(check);
+  }
+
+  /** Sets the check that a transactional batch must pass before it is acknowledged. */
+  setAckCheck(check: AckCheck): void {
+    this.#appender.ackCheck = check;
   }
 
   produce(context: RequestContext, request: ProduceRequest): Promise<ProduceResponse> {

@@ -210,7 +210,6 @@ export class DeliveryApi {
       // The last check and the change are in one tick, so no marker can come between them.
       while (!transactions.guard.admits(participant, transaction))
         await transactions.guard.verify(participant, transaction);
-      checkNoEarlierTransaction(leader, transaction);
     }
     try {
       const refused = leader.update((share) => share.acknowledge(sender, acknowledgements));
@@ -314,20 +313,4 @@ function validateAcknowledgements(
 /** Copies the start of a text, because a substring retains its whole source. */
 function truncate(text: string, length: number): string {
   return Buffer.from(text.slice(0, length)).toString();
-}
-
-/** Records of a hanging transaction must not take on the outcome of the producer's next one. */
-function checkNoEarlierTransaction(
-  { share }: ShareLeader,
-  { producerId, producerEpoch }: TransactionRef,
-): void {
-  if (
-    share
-      ?.transactions()
-      .some((staged) => staged.producerId === producerId && staged.producerEpoch !== producerEpoch)
-  )
-    throw new HighwaterError(
-      'CONCURRENT_TRANSACTIONS',
-      "the producer's previous transaction still holds records of this queue",
-    );
 }

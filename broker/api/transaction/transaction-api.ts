@@ -13,6 +13,8 @@ import type { GroupCoordinators } from '../../coordinator/group/group-coordinato
 import { compilePattern } from '../../coordinator/group/patterns.ts';
 import type { CoordinatorAddress } from '../../coordinator/runtime/coordinator-runtime.ts';
 import {
+  decidedTransactions,
+  isEnding,
   isUnfinished,
   type Participant,
   type ProducerIdentity,
@@ -22,6 +24,7 @@ import {
   toListing,
 } from '../../coordinator/transaction/core/transaction-state.ts';
 import type { EndRequest, InitRequest } from '../../coordinator/transaction/core/transitions.ts';
+import type { TransactionClaim } from '../../coordinator/transaction/participant-guard.ts';
 import {
   participantPartition,
   partitionParticipant,
@@ -160,8 +163,13 @@ export class TransactionApi {
         'UNKNOWN_TRANSACTIONAL_ID',
         'it was never used, or has expired',
       );
-    const keysOf = (kind: Participant['kind']) =>
-      state.participants.filter((each) => each.kind === kind).map(({ key }) => key);
+    // A decided transaction also waits for the markers of the one before it.
+    const participants = isEnding(state)
+      ? decidedTransactions(state).flatMap((each) => each.participants)
+      : state.participants;
+    const keysOf = (kind: Participant['kind']) => [
+      ...new Set(participants.filter((each) => each.kind === kind).map(({ key }) => key)),
+    ];
     const partitions = keysOf('partition')
       .map(participantPartition)
       .flatMap(({ topicId, partition }) => {
@@ -238,35 +246,42 @@ export class TransactionApi {
   }
 
   /** The `AppendCheck` that lets a transactional batch into a partition only within its transaction. */
-  checkAppend({
-    hosted,
-    write,
-    header,
-    acks,
-    principal,
-  }: AppendCandidate): ReturnType<AppendCheck> {
+  checkAppend(candidate: AppendCandidate): ReturnType<AppendCheck> {
+    const { hosted, header, acks } = candidate;
     if (!isTransactional(header)) return undefined;
-    const { transactionalId, verifyOnly } = write;
-    if (transactionalId === undefined)
-      return createFailure('INVALID_RECORD', {
-        message: 'a transactional batch must be sent with its transactional ID',
-      });
-    authorizeTransaction(this.#options, { principal }, 'write', transactionalId);
+    const claim = this.#claimOf(candidate);
     if (acks !== 'all')
       return createFailure('INVALID_REQUEST', {
         message: `a transactional write has acks=${acks}; expected acks=all`,
       });
     const { guard } = this.#options.transactions;
     const participant = partitionParticipant(hosted.replica);
-    const claim = {
+    return guard.admits(participant, claim)
+      ? undefined
+      : guard.verify(participant, claim).then(() => undefined);
+  }
+
+  /** The `AckCheck` that holds an acknowledgement until the coordinator has recorded the partition. */
+  async checkAck(candidate: AppendCandidate): Promise<void> {
+    const participant = partitionParticipant(candidate.hosted.replica);
+    return this.#options.transactions.guard.confirm(participant, this.#claimOf(candidate));
+  }
+
+  /** Throws unless the batch names a transactional ID that its principal may use. */
+  #claimOf({ write, header, principal }: AppendCandidate): TransactionClaim {
+    const { transactionalId, verifyOnly } = write;
+    if (transactionalId === undefined)
+      throw new HighwaterError(
+        'INVALID_RECORD',
+        'a transactional batch must be sent with its transactional ID',
+      );
+    authorizeTransaction(this.#options, { principal }, 'write', transactionalId);
+    return {
       transactionalId,
       verifyOnly,
       producerId: producerId(header.producerId),
       producerEpoch: producerEpoch(header.producerEpoch),
     };
-    return guard.admits(participant, claim)
-      ? undefined
-      : guard.verify(participant, claim).then(() => undefined);
   }
 
   /**

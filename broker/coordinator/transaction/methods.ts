@@ -1,4 +1,4 @@
-/** The timeout and validation of calls between a transaction coordinator and its participants. */
+/** The timeouts and validation of calls between a transaction coordinator and its participants. */
 
 import type { StoredParticipant } from '../../../proto/generated/highwater/transaction/v1/records.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -7,6 +7,12 @@ import { isParticipant } from './record-codec.ts';
 
 /** Long enough for a failover. Every caller has its own retry beyond this. */
 export const transactionCallTimeoutMs = 5_000;
+
+/**
+ * How long a request waits for the previous transaction's markers, which normally take two round
+ * trips. It only saves the client a backoff after CONCURRENT_TRANSACTIONS, so it suits any distance.
+ */
+export const markerWaitMs = 1_000;
 
 /** Validates the participant of a request from another broker. */
 export function participantOf({

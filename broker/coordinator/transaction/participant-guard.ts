@@ -2,15 +2,28 @@
  * The participants' side of the protocol, for every kind of participant that this broker leads. It
  * verifies a transaction with its coordinator before the first write, and applies its marker.
  * `ProducerAdmission` makes the decisions.
+ *
+ * A deposed coordinator could admit a write after its successor's marker, so an answer needs a
+ * committed write as a proof of leadership. That round trip is saved by *trusting* a coordinator that
+ * is at least as recent as the sender of every marker here, since it knows of them all (rule S112).
+ * This broker remembers the epochs of the markers that it received. Those that a former leader
+ * applied came from coordinators that were elected before this leader, and so are in its metadata.
  */
-import type { WriteMarkerRequest } from '../../../proto/generated/highwater/peer/v1/transaction.ts';
+import type {
+  VerifyTransactionRequest,
+  WriteMarkerRequest,
+} from '../../../proto/generated/highwater/peer/v1/transaction.ts';
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { PartitionNumber } from '../../../proto/model/ids.ts';
+import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
+import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
+import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
+import { coordinatorPartition } from '../../cluster/metadata-source.ts';
 import { ProducerAdmission } from './core/producer-admission.ts';
 import {
   type Participant,
@@ -19,10 +32,12 @@ import {
   type TransactionRef,
 } from './core/transaction-state.ts';
 import type { InquiryResult } from './core/transitions.ts';
-import { participantOf, transactionCallTimeoutMs } from './methods.ts';
+import { markerWaitMs, participantOf, transactionCallTimeoutMs } from './methods.ts';
 import type { ParticipantHosts, ParticipantStore, UnresolvedWrites } from './participant-host.ts';
 
 export interface ParticipantGuardOptions {
+  readonly nodeId: NodeId;
+  readonly clock: Clock;
   readonly hosts: ParticipantHosts;
   readonly calls: BrokerCalls;
   readonly image: () => MetadataImage;
@@ -42,9 +57,15 @@ interface Slot {
   readonly save: () => void;
 }
 
+const markerPollMs = 5;
+
 export class ParticipantGuard {
   readonly #options: ParticipantGuardOptions;
   readonly #admissionsByTerm = new WeakMap<object, Map<string, ProducerAdmission>>();
+  /** For each early admission, the verification that will tell when it is recorded. */
+  readonly #recordings = new WeakMap<ProducerAdmission, Promise<void>>();
+  /** The highest coordinator epoch of any marker, by partition of `__transactions`. */
+  readonly #markerEpochs = new Map<PartitionNumber, number>();
 
   constructor(options: ParticipantGuardOptions) {
     this.#options = options;
@@ -56,35 +77,37 @@ export class ParticipantGuard {
 
   /** Whether the participant may accept a write in this same tick. If not, call `verify`. */
   admits(participant: Participant, claim: TransactionClaim): boolean {
-    return this.#slot(participant, claim).admission.admits(claim);
+    const { admission, store } = this.#slot(participant, claim);
+    return admission.admits(claim, store.unresolved(claim.producerId)?.producerEpoch);
   }
 
   /** Asks the coordinator to admit a transaction. Check `admits` again afterwards. */
   async verify(participant: Participant, claim: TransactionClaim): Promise<void> {
-    const { calls, image } = this.#options;
-    const { admission, save } = this.#slot(participant, claim);
-    const request = {
-      ...claim,
-      participant,
-      addsParticipant: claim.verifyOnly !== true,
-      revision: image().revision,
-    };
-    let number: number | undefined;
-    admission.beginVerification();
-    save();
-    try {
-      ({ number } = await calls.toCoordinator(
-        transactionsTopic,
-        claim.transactionalId,
-        brokerMethods.verifyTransaction,
-        request,
-        { timeoutMs: transactionCallTimeoutMs },
-      ));
-    } finally {
-      admission.endVerification(claim, number);
-      save();
-    }
-    if (!admission.admits(claim)) throw overtaken();
+    const { clock } = this.#options;
+    const slot = this.#slot(participant, claim);
+    if (!slot.admission.admits(claim)) await this.#seekAdmission(slot, participant, claim);
+    // The previous transaction's marker was sent before that answer, so there is rarely any wait.
+    const isSettled = () => !slot.admission.admits(claim) || this.admits(participant, claim);
+    const wait = { clock, deadlineMs: clock.now() + markerWaitMs, pollMs: markerPollMs };
+    if (!(await waitUntil(isSettled, wait))) throw awaitingMarker();
+    if (!slot.admission.admits(claim)) throw overtaken();
+  }
+
+  /**
+   * Resolves once a write may be acknowledged. Call it in the tick of the write, and also for a
+   * duplicate, which a former leader may have admitted early.
+   */
+  async confirm(participant: Participant, claim: TransactionClaim): Promise<void> {
+    if (claim.verifyOnly || !hasLevel2(this.#options.image().featureLevel)) return;
+    const slot = this.#slot(participant, claim);
+    const { admission, store } = slot;
+    const writes = store.unresolved(claim.producerId);
+    if (writes?.producerEpoch !== claim.producerEpoch) return;
+    const isAdmitted = admission.admits(claim);
+    if (isAdmitted && admission.recordedNumber !== undefined) return;
+    await (isAdmitted ? this.#recordings.get(admission) : this.#record(slot, participant, claim));
+    // Until now no coordinator claimed the writes, so the hanging resolver may have aborted them.
+    if (!stillHolds(this.#slot(participant, claim), slot, writes)) throw overtaken();
   }
 
   /** Asks the coordinator of one `__transactions` partition about a participant's writes. */
@@ -121,15 +144,14 @@ export class ParticipantGuard {
     ) => Promise<(TransactionMarker & { readonly number?: number }) | undefined>,
   ): Promise<TransactionMarker | undefined> {
     const before = this.#slot(participant, writer);
-    const { admittedNumber } = before.admission;
+    const { recordedNumber } = before.admission;
     const writes = before.store.unresolved(writer.producerId);
-    const marker = writes && (await decide(writes));
+    if (writes === undefined) return undefined;
+    const marker = await decide(writes);
     if (marker === undefined) return undefined;
     const slot = this.#slot(participant, writer);
     const isUnchanged =
-      slot.store.term === before.store.term &&
-      slot.store.unresolved(writer.producerId)?.token === writes?.token &&
-      slot.admission.admittedNumber === admittedNumber;
+      stillHolds(slot, before, writes) && slot.admission.recordedNumber === recordedNumber;
     if (!isUnchanged) throw overtaken();
     await applyMarker(slot, marker, marker.number);
     return marker;
@@ -137,7 +159,8 @@ export class ParticipantGuard {
 
   async #onMarker(order: WriteMarkerRequest): Promise<void> {
     const participant = participantOf(order);
-    const { producerId, coordinatorEpoch, number } = order;
+    const { producerId, coordinatorPartition: from, coordinatorEpoch, number } = order;
+    this.#markerEpochs.set(from, Math.max(this.#markerEpochs.get(from) ?? 0, coordinatorEpoch));
     const marker: TransactionMarker = {
       producerId,
       producerEpoch: order.producerEpoch + (order.bumpsEpoch ? 1 : 0),
@@ -149,16 +172,77 @@ export class ParticipantGuard {
       order,
       slot.store.unresolved(producerId)?.producerEpoch,
     );
-    if (verdict === 'apply') await applyMarker(slot, marker, number);
-    if (verdict !== 'confirm') return;
+    if (verdict === 'too-early') throw awaitingMarker();
+    if (verdict === 'apply') return applyMarker(slot, marker, number);
+    if (verdict === 'ignore') {
+      slot.admission.end(number);
+      slot.save();
+      // The coordinator forgets the outcome after this response, so the marker must not get lost.
+      return slot.store.waitUntilReplicated();
+    }
     await this.resolve(participant, order, async (writes) => {
-      const { unfinishedNumber } = await this.inquire(
-        order.coordinatorPartition,
-        participant,
-        writes,
-      );
+      const { unfinishedNumber } = await this.inquire(from, participant, writes);
       return unfinishedNumber === number ? { ...marker, number } : undefined;
     });
+  }
+
+  /** Has the coordinator record the participant, or verify that it has. */
+  async #record(
+    { admission, save }: Slot,
+    participant: Participant,
+    claim: TransactionClaim,
+    trustedEpoch = 0,
+  ): Promise<void> {
+    let number: number | undefined;
+    admission.beginVerification();
+    save();
+    try {
+      number = await this.#ask(participant, claim, { trustedEpoch, isPreview: false });
+    } finally {
+      admission.endVerification(claim, number);
+      save();
+    }
+  }
+
+  /** Resolves once the participant is recorded, or earlier if a preview admits the transaction. */
+  #seekAdmission(slot: Slot, participant: Participant, claim: TransactionClaim): Promise<void> {
+    const { image, nodeId } = this.#options;
+    const topic = topicNamed(image(), transactionsTopic);
+    const coordinator = topic?.partitions.get(coordinatorPartition(claim.transactionalId, topic));
+    // A queue's markers are stored in another partition, so its leader's election does not order them.
+    if (!hasLevel2(image().featureLevel) || participant.kind === 'queue' || !coordinator)
+      return this.#record(slot, participant, claim);
+    const markerEpoch = this.#markerEpochs.get(coordinator.partition) ?? 0;
+    const trustedEpoch = Math.max(coordinator.leaderEpoch, markerEpoch);
+    if (claim.verifyOnly) return this.#record(slot, participant, claim, trustedEpoch);
+    const recorded = this.#record(slot, participant, claim);
+    // If this broker is the coordinator, one crash could lose both the record and the means to repeat it.
+    if (coordinator.leader === nodeId) return recorded;
+    const previewed = this.#ask(participant, claim, { trustedEpoch, isPreview: true }).then(
+      (number) =>
+        number > 0 && slot.admission.admitEarly(claim, number)
+          ? void this.#recordings.set(slot.admission, recorded)
+          : recorded,
+      () => recorded,
+    );
+    return Promise.race([recorded, previewed]);
+  }
+
+  async #ask(
+    participant: Participant,
+    claim: TransactionClaim,
+    question: Pick<VerifyTransactionRequest, 'trustedEpoch' | 'isPreview'>,
+  ): Promise<number> {
+    const { calls, image } = this.#options;
+    const addsParticipant = claim.verifyOnly !== true;
+    const { number } = await calls.toCoordinator(
+      transactionsTopic,
+      claim.transactionalId,
+      brokerMethods.verifyTransaction,
+      { ...claim, ...question, participant, addsParticipant, revision: image().revision },
+      { timeoutMs: transactionCallTimeoutMs },
+    );
+    return number;
   }
 
   #slot(participant: Participant, { producerId }: ProducerIdentity): Slot {
@@ -184,6 +268,20 @@ function applyMarker(
   slot.admission.end(number);
   slot.save();
   return slot.store.applyMarker(marker);
+}
+
+/** Whether nothing has ended the writes that the participant had `before`. */
+function stillHolds({ store }: Slot, before: Slot, writes: UnresolvedWrites): boolean {
+  return (
+    store.term === before.store.term && store.unresolved(writes.producerId)?.token === writes.token
+  );
+}
+
+function awaitingMarker(): HighwaterError {
+  return new HighwaterError(
+    'CONCURRENT_TRANSACTIONS',
+    "the outcome of the producer's previous transaction has yet to arrive",
+  );
 }
 
 function overtaken(): HighwaterError {

@@ -19,6 +19,7 @@ import { producerEpoch } from '../../../proto/model/offset.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { coordinatorPartition } from '../../cluster/metadata-source.ts';
+import type { ProduceResult } from '../../replication/core/effects.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
 import type { OpenTransaction } from '../../storage/core/transaction-index.ts';
@@ -50,6 +51,8 @@ export interface ParticipantStore {
    * even if there are none, because a deposed leader would not know of them.
    */
   applyMarker(marker: TransactionMarker): Promise<void>;
+  /** Resolves once everything that the participant holds now is replicated. */
+  waitUntilReplicated(): Promise<void>;
 }
 
 /** A producer's transactional writes that have no marker yet. */
@@ -112,15 +115,19 @@ function partitionStore(replica: Partition, term: object, clock: Clock): Partici
         );
       return open && toUnresolved(open);
     },
-    async applyMarker(marker) {
-      const result = await replica.appendMarker(marker, clock.now() + transactionCallTimeoutMs);
-      if (result.kind === 'failed')
-        throw new HighwaterError(
-          result.code,
-          `cannot write the transaction marker: ${result.code}`,
-        );
-    },
+    applyMarker: (marker) =>
+      replica.appendMarker(marker, clock.now() + transactionCallTimeoutMs).then(checkMarkerResult),
+    waitUntilReplicated: () =>
+      new Promise<ProduceResult>((resolve) => {
+        const deadlineMs = clock.now() + transactionCallTimeoutMs;
+        replica.awaitAcks(replica.logEndOffset, { acks: 'all', deadlineMs }, resolve);
+      }).then(checkMarkerResult),
   };
+}
+
+function checkMarkerResult(result: ProduceResult): void {
+  if (result.kind === 'failed')
+    throw new HighwaterError(result.code, `cannot write the transaction marker: ${result.code}`);
 }
 
 function toUnresolved(open: OpenTransaction): UnresolvedWrites {
@@ -147,6 +154,7 @@ export function groupHost(groups: GroupCoordinators, image: () => MetadataImage)
         },
         applyMarker: ({ producerId: id, outcome }) =>
           coordinator.endTransaction(group, producerId(id), outcome === 'commit'),
+        waitUntilReplicated: () => coordinator.read(group, () => undefined),
       };
     },
     *unresolved() {

@@ -7,6 +7,7 @@ import {
 import { encodeStored } from '../../../proto/model/stored.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import {
+  type DecidedTransaction,
   type Participant,
   participantKinds,
   type TransactionRecord,
@@ -30,14 +31,19 @@ export function decodeTransactionRecord(
   if (key === null) return undefined;
   const transactionalId = key.toString();
   if (value === null) return { transactionalId, state: undefined };
-  const { version, phase, producer, writer, participants, ...rest } =
-    StoredTransaction.decode(value);
-  if (version !== formatVersion || phase === 'unspecified' || !participants.every(isParticipant))
-    return undefined;
-  return (
-    producer &&
-    writer && { transactionalId, state: { ...rest, phase, producer, writer, participants } }
-  );
+  const stored = StoredTransaction.decode(value);
+  if (!isComplete(stored)) return undefined;
+  const { version, phase, producer, earlier, ...rest } = stored;
+  if (version !== formatVersion || phase === 'unspecified') return undefined;
+  if (producer === undefined || (earlier !== undefined && !isComplete(earlier))) return undefined;
+  return { transactionalId, state: { ...rest, phase, producer, earlier } };
+}
+
+/** Whether a stored transaction has a writer, and only known kinds of participants. */
+function isComplete<Stored extends Pick<StoredTransaction, 'writer' | 'participants'>>(
+  stored: Stored,
+): stored is Stored & Pick<DecidedTransaction, 'writer' | 'participants'> {
+  return stored.writer !== undefined && stored.participants.every(isParticipant);
 }
 
 export function isParticipant(stored: StoredParticipant | undefined): stored is Participant {

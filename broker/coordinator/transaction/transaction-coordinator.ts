@@ -12,6 +12,7 @@ import type { StateMachine } from '../runtime/state-machine.ts';
 import { ConnectionFence } from './core/connection-fence.ts';
 import type { MarkerOrder } from './core/producer-admission.ts';
 import {
+  decidedTransactions,
   isEnding,
   isSameProducer,
   type Participant,
@@ -37,12 +38,15 @@ import {
   type Transition,
   type TransitionContext,
 } from './core/transitions.ts';
+import { markerWaitMs } from './methods.ts';
 import { decodeTransactionRecord, encodeTransactionRecord } from './record-codec.ts';
 
 export interface TransactionCoordinatorOptions extends CoordinatorOptions {
   readonly logger: Logger;
   readonly counters: TransactionCounters;
   readonly maxEpoch: number;
+  /** Whether the cluster's feature level allows a state with two unfinished transactions. */
+  mayOverlap(): boolean;
   allocateProducerId(): Promise<ProducerId>;
   /** Resolves once the participant has replicated the marker, or no longer exists. */
   sendMarker(delivery: MarkerDelivery, signal: AbortSignal): Promise<void>;
@@ -64,11 +68,18 @@ export interface TransactionCounters {
 
 /** A decided transaction whose markers are outstanding. */
 interface Completion {
+  readonly marker: Omit<MarkerDelivery, 'participant'>;
   readonly remaining: Set<Participant>;
   /** Requests that wait for the transaction to finish. */
   readonly waiters: Set<() => void>;
   /** True while the decision is uncommitted or markers are in flight. */
   isBusy: boolean;
+}
+
+/** A participant's question before a transaction's first write. See `VerifyTransactionRequest`. */
+interface VerifyRequest extends EnlistRequest {
+  readonly trustedEpoch: number;
+  readonly isPreview: boolean;
 }
 
 type Decide = (state: TransactionState | undefined, context: TransitionContext) => Transition;
@@ -88,11 +99,6 @@ const transactionStateMachine: StateMachine<Transactions, TransactionRecord> = {
   noOp: { transactionalId: '', state: undefined },
 };
 
-/**
- * How long a request waits for the previous transaction's markers. They normally take one round of
- * replication, which is much less than a client's backoff after CONCURRENT_TRANSACTIONS.
- */
-const markerWaitMs = 1_000;
 /** Markers in flight per transaction, so that a wide one leaves link capacity for others. */
 const markerConcurrency = 128;
 
@@ -103,6 +109,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
   readonly #connections: ConnectionFence;
   /** When each open transaction times out, on the monotonic clock. */
   readonly #deadlines = new Map<string, { readonly number: number; readonly atMs: number }>();
+  /** By `completionKey`. */
   readonly #completions = new Map<string, Completion>();
   readonly #additions = new Map<
     string,
@@ -120,7 +127,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
     const state = await this.#transition(id, (before, context) =>
       decideInit(before, request, context),
     );
-    if (isEnding(state)) await this.#waitForMarkers(id);
+    if (isEnding(state)) await this.#waitForMarkers(id, state.number);
     return state.producer;
   }
 
@@ -143,6 +150,25 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
     });
     this.#additions.set(key, { requests, result });
     return result;
+  }
+
+  /**
+   * Like `enlist`, for a participant. If it was added before and trusts this coordinator's epoch, no
+   * proof of leadership is needed. A preview does not even wait for that addition to commit.
+   */
+  async verify(id: string, request: VerifyRequest): Promise<number> {
+    const { clock, log } = this.#options;
+    const { trustedEpoch, isPreview } = request;
+    if (trustedEpoch === 0) return this.enlist(id, request);
+    // The addition that a preview asks about is decided at the end of this tick.
+    if (isPreview) await endOfTick(clock);
+    this.checkReady();
+    const state = this.state.byId.get(id);
+    const decision = decideEnlist(state, { ...request, addsParticipant: false }, this.#context());
+    if (decision.kind !== 'accepted' || log.epoch < trustedEpoch)
+      return isPreview ? 0 : this.enlist(id, request);
+    if (!isPreview) await this.writeAndWait([]);
+    return decision.state.number;
   }
 
   /** Resolves to the producer's next identity once the outcome is final. Markers follow. */
@@ -208,9 +234,9 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
       this.#store(id, decision.state);
       yield 200;
     }
-    for (const [id, completion] of this.#completions) {
+    for (const completion of this.#completions.values()) {
       if (completion.isBusy) continue;
-      void this.#complete(id, completion);
+      void this.#complete(completion);
       yield 100 * completion.remaining.size;
     }
   }
@@ -234,10 +260,8 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
   }
 
   protected onLoaded(): void {
-    for (const [id, state] of this.state.byId) {
-      const completion = this.#track(id, state);
-      if (completion !== undefined) completion.isBusy = false;
-    }
+    for (const [id, state] of this.state.byId)
+      for (const completion of this.#track(id, state)) completion.isBusy = false;
     this.onTimer();
   }
 
@@ -264,7 +288,7 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
       this.#checkSpace(id, decision);
       switch (decision.kind) {
         case 'needs-markers':
-          await this.#waitForMarkers(id);
+          await this.#waitForMarkers(id, (before?.earlier ?? before)?.number ?? 0);
           break;
         case 'needs-producer-id':
           freshProducerId = await this.#options.allocateProducerId();
@@ -316,15 +340,15 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
 
   /** Writes a state. If it decides a transaction, the markers are sent once it is committed. */
   #store(id: string, state: TransactionState, done?: CommitCallback): void {
-    const completion = this.#track(id, state);
+    const completions = this.#track(id, state);
     this.write([{ transactionalId: id, state }], (error) => {
-      if (error === undefined && completion !== undefined) void this.#complete(id, completion);
+      if (error === undefined) for (const each of completions) void this.#complete(each);
       done?.(error);
     });
   }
 
-  /** Starts or stops the timeout. Returns a new completion if `state` decides the transaction. */
-  #track(id: string, state: TransactionState): Completion | undefined {
+  /** Starts or stops the timeout. Returns a completion for each newly decided transaction. */
+  #track(id: string, state: TransactionState): Completion[] {
     const { clock } = this.#options;
     if (state.phase !== 'open') this.#deadlines.delete(id);
     else if (!this.#deadlines.has(id)) {
@@ -335,57 +359,60 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
         atMs: clock.now() + state.timeoutMs - elapsedMs,
       });
     }
-    if (!isEnding(state) || this.#completions.has(id)) return undefined;
-    const completion: Completion = {
-      remaining: new Set(state.participants),
-      waiters: new Set(),
-      isBusy: true,
-    };
-    this.#completions.set(id, completion);
-    return completion;
+    return decidedTransactions(state).flatMap(({ writer, number, isCommit, participants }) => {
+      if (this.#completions.has(completionKey(id, number))) return [];
+      const { producer, revision } = state;
+      const bumpsEpoch = !isSameProducer(producer, writer);
+      const completion: Completion = {
+        marker: { ...writer, transactionalId: id, number, isCommit, bumpsEpoch, revision },
+        remaining: new Set(participants),
+        waiters: new Set(),
+        isBusy: true,
+      };
+      this.#completions.set(completionKey(id, number), completion);
+      return completion;
+    });
   }
 
-  /** Sends the outstanding markers and finishes the transaction. After a failure, `onTimer` retries. */
-  async #complete(id: string, completion: Completion): Promise<void> {
+  /**
+   * Sends the outstanding markers and finishes the transaction. After a failure, or while an earlier
+   * transaction is unfinished, `onTimer` retries.
+   */
+  async #complete(completion: Completion): Promise<void> {
+    const { transactionalId: id, number, isCommit } = completion.marker;
     completion.isBusy = true;
-    await this.#sendMarkers(id, completion.remaining);
+    await this.#sendMarkers(completion);
     completion.isBusy = false;
     if (completion.remaining.size > 0 || !this.isReady || !this.writer.isWritable) return;
-    const finished = finishTransaction(this.#endingState(id), this.#context().wallMs);
-    this.#options.counters[finished.phase === 'committed' ? 'committed' : 'aborted']++;
-    this.#completions.delete(id);
-    this.#store(id, finished);
-    // The record that opens the next transaction shares a batch with this one.
+    const state = this.state.byId.get(id);
+    invariant(state !== undefined, 'an ID with a decided transaction must not expire');
+    if (decidedTransactions(state)[0]?.number !== number) return;
+    this.#options.counters[isCommit ? 'committed' : 'aborted']++;
+    this.#completions.delete(completionKey(id, number));
+    this.#store(id, finishTransaction(state, this.#context().wallMs));
+    // The record that opens a waiting transaction shares a batch with this one.
     for (const wake of completion.waiters) wake();
   }
 
-  #sendMarkers(transactionalId: string, remaining: Set<Participant>): Promise<void> {
-    const { writer, producer, number, phase, revision } = this.#endingState(transactionalId);
-    const marker = {
-      ...writer,
-      number,
-      isCommit: phase === 'committing',
-      bumpsEpoch: !isSameProducer(producer, writer),
-    };
+  #sendMarkers({ marker, remaining }: Completion): Promise<void> {
     return forEachConcurrent(
       [...remaining],
       Math.min(remaining.size, markerConcurrency),
       (participant) =>
-        this.#options
-          .sendMarker({ ...marker, transactionalId, participant, revision }, this.#stop.signal)
-          .then(
-            () => void remaining.delete(participant),
-            // An unavailable participant must not keep the others from getting their markers.
-            () => undefined,
-          ),
+        this.#options.sendMarker({ ...marker, participant }, this.#stop.signal).then(
+          () => void remaining.delete(participant),
+          // An unavailable participant must not keep the others from getting their markers.
+          () => undefined,
+        ),
     );
   }
 
-  async #waitForMarkers(id: string): Promise<void> {
+  async #waitForMarkers(id: string, number: number): Promise<void> {
     const { clock } = this.#options;
-    const completion = this.#completions.get(id);
+    const key = completionKey(id, number);
+    const completion = this.#completions.get(key);
     if (completion === undefined) return;
-    const hasFinished = await waitUntil(() => this.#completions.get(id) !== completion, {
+    const hasFinished = await waitUntil(() => !this.#completions.has(key), {
       clock,
       deadlineMs: clock.now() + markerWaitMs,
       signal: this.#stop.signal,
@@ -402,22 +429,18 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
       );
   }
 
-  #endingState(id: string): TransactionState {
-    const state = this.state.byId.get(id);
-    invariant(
-      state !== undefined && isEnding(state),
-      'only a decided transaction has a completion',
-    );
-    return state;
-  }
-
   #context(): TransitionContext {
     const { clock, maxEpoch } = this.#options;
     return {
       wallMs: Math.max(0, Math.floor(clock.wall())),
       maxEpoch,
+      mayOverlap: this.#options.mayOverlap(),
     };
   }
+}
+
+function completionKey(transactionalId: string, number: number): string {
+  return `${number}/${transactionalId}`;
 }
 
 export function transactionalIdError(

@@ -14,6 +14,7 @@ import {
   transactionsTopicPartitions,
 } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
@@ -103,7 +104,7 @@ export class TransactionCoordinators {
       return {
         number: await this.runtime
           .of(id)
-          .enlist(id, { ...request, participants: [participantOf(request)] }),
+          .verify(id, { ...request, participants: [participantOf(request)] }),
       };
     });
     options.calls.handle(brokerMethods.listTransactions, (request) => this.#listPartition(request));
@@ -155,6 +156,7 @@ export class TransactionCoordinators {
       logger,
       maxEpoch,
       counters: this.#counters,
+      mayOverlap: () => hasLevel2(this.#options.image().featureLevel),
       allocateProducerId: () => this.#producerIds.next(),
       sendMarker: (delivery, signal) => this.#sendMarker(delivery, options.log.epoch, signal),
     });

@@ -85,4 +85,124 @@ export const transactionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'transaction/acknowledge-unrecorded-write',
+    rule: 'S110',
+    breaks: 'A write is acknowledged before the coordinator has recorded its partition.',
+    patches: [
+      {
+        file: 'broker/api/produce/batch-appender.ts',
+        find: 'this.ackCheck?.(append)',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'transaction/acknowledge-unrecorded-offsets',
+    rule: 'S110',
+    breaks: 'Offsets are acknowledged before the coordinator has recorded their group.',
+    patches: [
+      {
+        file: 'broker/api/group/group-api.ts',
+        find: 'guard.confirm(participant, transaction)',
+        replace: 'undefined',
+      },
+    ],
+  },
+  {
+    name: 'transaction/acknowledge-inherited-write',
+    rule: 'S110',
+    breaks: 'A new leader assumes that the partition of a duplicate was recorded.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/participant-guard.ts',
+        find: 'isAdmitted && admission.recordedNumber !== undefined',
+        replace: '!isAdmitted || admission.recordedNumber !== undefined',
+      },
+    ],
+  },
+  {
+    name: 'transaction/acknowledge-aborted-write',
+    rule: 'S110',
+    breaks: 'A write is acknowledged although it was aborted while it was unrecorded.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/participant-guard.ts',
+        find: '!stillHolds(this.#slot(participant, claim), slot, writes)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'transaction/marker-passes-marker',
+    rule: 'S111',
+    breaks: 'A marker ends the writes of an earlier transaction.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/core/producer-admission.ts',
+        find: "? 'ignore' : 'too-early'",
+        replace: "? 'ignore' : 'apply'",
+      },
+    ],
+  },
+  {
+    name: 'transaction/write-passes-marker',
+    rule: 'S111',
+    breaks: 'A write joins the unresolved writes of an earlier transaction.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/core/producer-admission.ts',
+        find: 'openEpoch === producerEpoch &&',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'transaction/forget-earlier-transaction',
+    rule: 'S111',
+    breaks: "The next transaction's record drops the markers that are outstanding.",
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/core/transitions.ts',
+        find: 'participants, earlier, revision',
+        replace: 'participants, revision',
+      },
+    ],
+  },
+  {
+    name: 'transaction/ignore-unreplicated-marker',
+    rule: 'S111',
+    breaks: 'A repeated marker is acknowledged while only the leader has the first copy.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/participant-guard.ts',
+        find: 'return slot.store.waitUntilReplicated();',
+        replace: 'return;',
+      },
+    ],
+  },
+  {
+    name: 'transaction/overlap-in-one-epoch',
+    rule: 'S111',
+    breaks: 'A TV1 transaction opens before the previous one has finished.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/core/transitions.ts',
+        find: '!isSameProducer(earlier.writer, state.producer) &&',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'transaction/trust-deposed-coordinator',
+    rule: 'S112',
+    breaks: "A deposed coordinator admits a write after its successor's marker.",
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/participant-guard.ts',
+        find: 'Math.max(coordinator.leaderEpoch, markerEpoch)',
+        replace: 'coordinator.leaderEpoch',
+      },
+    ],
+  },
 ];

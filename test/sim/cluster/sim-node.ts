@@ -337,6 +337,7 @@ function createTraceLogger(world: World, node: number, clock: VirtualClock): Log
       'reason' in fields ? String(fields.reason) : /^broker \d+: (.+)/.exec(message)?.[1];
     world.note(`n${node} ${event} ${JSON.stringify(fields, jsonReplacer)}`);
     world.reach(event);
+    for (const listener of world.logListeners) listener(event, fields);
     if (reason !== undefined) world.reach(`${event} ${reason}`);
   };
   const logger: Logger = {

@@ -5,6 +5,16 @@
  * Requests between brokers can be delayed and repeated. This class guards against both results:
  * a write accepted after its transaction's marker, which would hang, and a marker applied to a
  * later transaction, which would tear it.
+ *
+ * **Early admission.** A first write may be appended as soon as the coordinator has decided to add the
+ * participant, so that both logs replicate at once. A coordinator's failover can lose that decision,
+ * so the write is acknowledged only once the participant is *recorded* (rule S110). A producer commits
+ * only what was acknowledged, so no commit relies on an unrecorded write. If it is never recorded,
+ * the hanging resolver aborts it.
+ *
+ * **Overlap.** The next transaction can be admitted before this one's marker arrives. It has another
+ * epoch, and neither its writes nor its marker may pass that marker (rule S111). So the unresolved
+ * writes of a producer always belong to one transaction, which their epoch names.
  */
 import type { ProducerIdentity } from './transaction-state.ts';
 
@@ -16,8 +26,12 @@ export interface MarkerOrder extends ProducerIdentity {
   readonly bumpsEpoch: boolean;
 }
 
-/** `confirm`: apply the marker only if the coordinator is still waiting for it. */
-export type MarkerVerdict = 'apply' | 'ignore' | 'confirm';
+/**
+ * - `ignore`: a later transaction has begun here, so the marker must have been applied.
+ * - `confirm`: apply the marker only if the coordinator is still waiting for it.
+ * - `too-early`: the writes of an earlier transaction have to be resolved first.
+ */
+export type MarkerVerdict = 'apply' | 'ignore' | 'confirm' | 'too-early';
 
 /** Clients are authorized by transactional ID, so a write is admitted only under the one that was verified. */
 interface Writer {
@@ -26,14 +40,14 @@ interface Writer {
 }
 
 export class ProducerAdmission {
-  #admitted: (Writer & { readonly number: number }) | undefined;
+  #admitted: (Writer & { readonly number: number; readonly isRecorded: boolean }) | undefined;
   /** The number of the last transaction whose marker was applied. */
   #ended = -1;
   #verifications = 0;
 
-  /** The number of the transaction whose writes are accepted. */
-  get admittedNumber(): number | undefined {
-    return this.#admitted?.number;
+  /** The number of the transaction whose writes are accepted and may be acknowledged. */
+  get recordedNumber(): number | undefined {
+    return this.#admitted?.isRecorded ? this.#admitted.number : undefined;
   }
 
   /** Whether this object can be dropped. Any later verification will know of every applied marker. */
@@ -41,8 +55,10 @@ export class ProducerAdmission {
     return this.#admitted === undefined && this.#verifications === 0;
   }
 
-  admits({ transactionalId, producerEpoch }: Writer): boolean {
+  /** `openEpoch` is the epoch of the producer's writes that have no marker yet, if there are any. */
+  admits({ transactionalId, producerEpoch }: Writer, openEpoch = producerEpoch): boolean {
     return (
+      openEpoch === producerEpoch &&
       this.#admitted?.producerEpoch === producerEpoch &&
       this.#admitted.transactionalId === transactionalId
     );
@@ -52,25 +68,37 @@ export class ProducerAdmission {
     this.#verifications++;
   }
 
-  /** Admits the transaction that the coordinator reported as open, unless its marker came first. */
-  endVerification({ transactionalId, producerEpoch }: Writer, number: number | undefined): void {
-    this.#verifications--;
-    if (number !== undefined && number > (this.#admitted?.number ?? this.#ended))
-      this.#admitted = { transactionalId, producerEpoch, number };
+  /** Admits the transaction of a preview until a verification ends. Returns whether it did. */
+  admitEarly(writer: Writer, number: number): boolean {
+    return this.#verifications > 0 && this.#admit(writer, number, false);
   }
 
-  /** `openEpoch` is the epoch of the producer's writes that have no marker yet, if there are any. */
+  /** Admits the transaction that the coordinator reported as open, unless its marker came first. */
+  endVerification(writer: Writer, number: number | undefined): void {
+    this.#verifications--;
+    if (this.#admitted?.isRecorded === false) this.#admitted = undefined;
+    if (number !== undefined) this.#admit(writer, number, true);
+  }
+
   judgeMarker(marker: MarkerOrder, openEpoch: number | undefined): MarkerVerdict {
-    if (openEpoch !== undefined && openEpoch > marker.producerEpoch) return 'ignore';
+    if (openEpoch !== undefined && openEpoch !== marker.producerEpoch)
+      return openEpoch > marker.producerEpoch ? 'ignore' : 'too-early';
+    if (marker.bumpsEpoch) return 'apply';
     if (this.#admitted !== undefined)
       return this.#admitted.number > marker.number ? 'ignore' : 'apply';
     // A former leader admitted the open writes. With TV1 their epoch does not identify them.
-    return openEpoch === marker.producerEpoch && !marker.bumpsEpoch ? 'confirm' : 'apply';
+    return openEpoch === undefined ? 'apply' : 'confirm';
   }
 
-  /** Stops accepting writes, in the same tick as the marker's append. */
+  /** Stops accepting writes up to transaction `number`, in the same tick as the marker's append. */
   end(number = this.#admitted?.number ?? -1): void {
     this.#ended = Math.max(this.#ended, number);
-    this.#admitted = undefined;
+    if (this.#admitted !== undefined && this.#admitted.number <= number) this.#admitted = undefined;
+  }
+
+  #admit({ transactionalId, producerEpoch }: Writer, number: number, isRecorded: boolean): boolean {
+    if (number <= (this.#admitted?.number ?? this.#ended)) return false;
+    this.#admitted = { transactionalId, producerEpoch, number, isRecorded };
+    return true;
   }
 }

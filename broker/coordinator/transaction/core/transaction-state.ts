@@ -7,9 +7,12 @@
  * ```
  *
  * Invariants:
- * 1. A participant is recorded here before it accepts a write, so every write gets a marker.
+ * 1. A participant is recorded here before it acknowledges a write, so every write that a commit
+ *    relies on gets a marker.
  * 2. The outcome is final once `committing` or `aborting` is committed. Markers are sent only then.
- * 3. A transaction opens only after every participant has the marker of the previous one.
+ * 3. Two unfinished transactions never share an epoch, because participants tell them apart by it.
+ *    One that ends its epoch moves to `earlier` when the next opens. Otherwise the next one waits.
+ * 4. Transactions finish in order, so `earlier` is set only while the current one is unfinished.
  */
 
 import { type StateCharge, textBytes } from '../../../../proto/model/client-state.ts';
@@ -44,6 +47,14 @@ export interface Participant {
   readonly key: string;
 }
 
+/** A transaction whose outcome is decided, but whose markers are outstanding. */
+export interface DecidedTransaction {
+  readonly writer: ProducerIdentity;
+  readonly number: number;
+  readonly isCommit: boolean;
+  readonly participants: readonly Participant[];
+}
+
 export interface TransactionState {
   readonly phase: TransactionPhase;
   /** The identity for the producer's next request. */
@@ -61,6 +72,8 @@ export interface TransactionState {
   readonly number: number;
   /** Empty once the transaction has finished. */
   readonly participants: readonly Participant[];
+  /** The previous transaction, if this one opened before that had finished. */
+  readonly earlier?: DecidedTransaction | undefined;
   /** A participant that is missing from the metadata at this revision or later was deleted. */
   readonly revision: number;
   /** Wall-clock times. */
@@ -77,7 +90,7 @@ export interface TransactionRecord {
 /** The transactional IDs of one `__transactions` partition. */
 export interface Transactions {
   readonly byId: Map<string, TransactionState>;
-  /** Indexed by `writer`, because a partition's log has no transactional IDs. */
+  /** Indexed by the writers of each state, because a partition's log has no transactional IDs. */
   readonly byWriter: Map<ProducerId, TransactionState>;
 }
 
@@ -87,28 +100,38 @@ export function replayTransaction(
 ): void {
   const { byId, byWriter } = transactions;
   const before = byId.get(transactionalId);
-  if (before !== undefined) byWriter.delete(before.writer.producerId);
+  for (const each of [before, before?.earlier]) if (each) byWriter.delete(each.writer.producerId);
   if (state === undefined) {
     byId.delete(transactionalId);
     return;
   }
   byId.set(transactionalId, state);
-  byWriter.set(state.writer.producerId, state);
+  for (const each of [state, state.earlier]) if (each) byWriter.set(each.writer.producerId, state);
 }
 
 /** The heap of an ID. It does not depend on the phase, so ending a transaction adds nothing. */
 export function transactionCharge(
   id: string,
-  { owner, instanceId, participants }: TransactionState,
+  { owner, instanceId, participants, earlier }: TransactionState,
 ): StateCharge {
   let bytes = 896 + textBytes(id) + textBytes(instanceId) + textBytes(owner);
-  for (const { key } of participants) bytes += 80 + textBytes(key);
+  for (const { key } of participants.concat(earlier?.participants ?? []))
+    bytes += 80 + textBytes(key);
   return { owner, bytes };
 }
 
 /** Whether the outcome is decided, but markers are outstanding. */
 export function isEnding({ phase }: TransactionState): boolean {
   return phase === 'committing' || phase === 'aborting';
+}
+
+/** The transactions whose markers are outstanding, oldest first. */
+export function decidedTransactions(state: TransactionState): DecidedTransaction[] {
+  const { earlier, writer, number, phase, participants } = state;
+  const decided = earlier === undefined ? [] : [earlier];
+  if (isEnding(state))
+    decided.push({ writer, number, isCommit: phase === 'committing', participants });
+  return decided;
 }
 
 export function isUnfinished(state: TransactionState): boolean {

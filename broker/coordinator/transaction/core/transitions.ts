@@ -13,6 +13,7 @@ import { limits } from '../../../../proto/model/limits.ts';
 import { producerEpoch } from '../../../../proto/model/offset.ts';
 import { anonymousTransactionPrefix } from '../../../../proto/model/transactional-id.ts';
 import {
+  decidedTransactions,
   isEnding,
   isSameProducer,
   isUnfinished,
@@ -25,6 +26,8 @@ import {
 export interface TransitionContext {
   readonly wallMs: number;
   readonly maxEpoch: number;
+  /** Whether a transaction may open while the previous one's markers are outstanding. */
+  readonly mayOverlap?: boolean;
   /** An unused producer ID, supplied after a decision has asked for one. */
   readonly freshProducerId?: ProducerId | undefined;
 }
@@ -33,7 +36,7 @@ export type Transition =
   /** `state` is the same object as before if nothing has to be written. */
   | { readonly kind: 'accepted'; readonly state: TransactionState }
   | { readonly kind: 'rejected'; readonly code: ErrorCode; readonly reason: string }
-  /** Decide again once the last transaction has finished, or with a fresh producer ID. */
+  /** Decide again once the oldest transaction has finished, or with a fresh producer ID. */
   | { readonly kind: 'needs-markers' | 'needs-producer-id' };
 
 export interface InitRequest {
@@ -115,8 +118,16 @@ export function decideEnlist(
   if (missing === undefined) return accept(state);
   if (!request.addsParticipant)
     return reject('INVALID_TRANSACTION_STATE', `${missing} was not added to an open transaction`);
-  if (isEnding(state)) return { kind: 'needs-markers' };
-  const participants = [...state.participants, ...added.values()];
+  const participants = [...(isOpen ? state.participants : []), ...added.values()];
+  const [earlier, alsoDecided] = decidedTransactions(state);
+  const canOverlap =
+    earlier === undefined ||
+    (context.mayOverlap === true &&
+      alsoDecided === undefined &&
+      !isSameProducer(earlier.writer, state.producer) &&
+      // Both are stored in one record.
+      earlier.participants.length + participants.length <= limits.maxTransactionParticipants);
+  if (!canOverlap) return { kind: 'needs-markers' };
   if (participants.length > limits.maxTransactionParticipants)
     return reject(
       'INVALID_REQUEST',
@@ -129,6 +140,7 @@ export function decideEnlist(
     previous: undefined,
     writer: state.producer,
     participants,
+    earlier,
     revision: Math.max(state.revision, request.revision),
     updatedAtMs: context.wallMs,
   });
@@ -194,8 +206,9 @@ export function decideForcedAbort(
   });
 }
 
-/** The state once every participant has its marker. */
+/** The state once every participant has the marker of the oldest decided transaction. */
 export function finishTransaction(state: TransactionState, wallMs: number): TransactionState {
+  if (state.earlier !== undefined) return { ...state, earlier: undefined };
   const phase = state.phase === 'committing' ? 'committed' : 'aborted';
   return { ...state, phase, participants: [], updatedAtMs: wallMs };
 }
@@ -206,9 +219,10 @@ export function answerInquiry(
   writer: ProducerIdentity,
   { kind, key }: Participant,
 ): InquiryResult {
-  if (state === undefined || !isSameProducer(state.writer, writer)) return {};
-  if (state.participants.some((other) => other.kind === kind && other.key === key))
-    return { unfinishedNumber: state.number };
+  const written = [state, state?.earlier].find((each) => isSameProducer(each?.writer, writer));
+  if (state === undefined || written === undefined) return {};
+  if (written.participants.some((other) => other.kind === kind && other.key === key))
+    return { unfinishedNumber: written.number };
   // While the epoch is still in use (TV1), the writes could be from any of its transactions.
   return isUnfinished(state) || isSameProducer(state.producer, writer)
     ? {}

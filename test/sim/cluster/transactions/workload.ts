@@ -1,5 +1,6 @@
 /** Starts, settles and audits the clients of the `--transactions` variant. */
 
+import { HangingWriteChecker } from '../../checkers/hanging-writes.ts';
 import { TransactionChecker } from '../../checkers/transactions.ts';
 import { Violation } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
@@ -25,7 +26,7 @@ export class TransactionWorkload {
     const stage = new TransactionStage(cluster, plan);
     const mayLoseRecords = isOverBudget || unclean !== undefined || forgetsMs !== undefined;
     const checker = mayLoseRecords ? undefined : new TransactionChecker(cluster, plan.topics);
-    if (checker !== undefined) cluster.world.watch(checker);
+    if (checker !== undefined) cluster.world.watch(checker, new HangingWriteChecker(cluster));
     this.#stage = stage;
     this.#checker = checker;
     this.#readers = [transactionTopics.events, transactionTopics.table].flatMap((topic) =>
@@ -55,14 +56,12 @@ export class TransactionWorkload {
 
   /** Waits until the healed cluster has finished every transaction, and checks the results. */
   async audit(): Promise<void> {
-    const { cluster, ledger } = this.#stage;
+    const { ledger } = this.#stage;
     const { events, copies } = transactionTopics;
     const checker = this.#checker;
     await this.#expect('L3', 'every transaction call returns', () => !this.#isProducing);
     await this.#expect('L11', 'every LSO reaches the high watermark', () => this.#isStable());
     if (checker === undefined) return;
-    if (cluster.world.reached.has('transaction-resolved'))
-      throw new Violation('L11', 'a transaction hung although no data was lost');
     checker.auditOutcomes(ledger);
     await this.#expect(
       'S30',

@@ -14,6 +14,12 @@ export interface VerifyTransactionRequest {
   readonly addsParticipant: boolean;
   /** The sender's metadata revision. */
   readonly revision: number;
+  /** If set, a coordinator with this leader epoch or a later one need not prove its leadership to say
+   * that the participant was added. Needs feature level 2. */
+  readonly trustedEpoch: number;
+  /** Asks whether another request has added the participant, even if that is not committed yet.
+   * Needs feature level 2. */
+  readonly isPreview: boolean;
 }
 
 export const VerifyTransactionRequest = {
@@ -24,6 +30,8 @@ export const VerifyTransactionRequest = {
     if (message.participant !== undefined) StoredParticipant.write(message.participant, writer.uint32(34).fork()).ldelim();
     if (message.addsParticipant) writer.uint32(40).bool(message.addsParticipant);
     if (message.revision !== 0) writeVarint64(writer.uint32(48), 'uint64', message.revision);
+    if (message.trustedEpoch !== 0) writeVarint64(writer.uint32(56), 'uint64', message.trustedEpoch);
+    if (message.isPreview) writer.uint32(64).bool(message.isPreview);
     return writer;
   },
   encode(message: VerifyTransactionRequest): readonly Uint8Array[] {
@@ -36,6 +44,8 @@ export const VerifyTransactionRequest = {
     let participant_: StoredParticipant | undefined = undefined;
     let addsParticipant_: boolean = false;
     let revision_: number = 0;
+    let trustedEpoch_: number = 0;
+    let isPreview_: boolean = false;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -45,11 +55,13 @@ export const VerifyTransactionRequest = {
         case 34: participant_ = StoredParticipant.read(reader, beginNested(reader)); break;
         case 40: addsParticipant_ = reader.bool(); break;
         case 48: revision_ = readVarint64(reader, 'uint64', 'revision'); break;
+        case 56: trustedEpoch_ = readVarint64(reader, 'uint64', 'trusted_epoch'); break;
+        case 64: isPreview_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { transactionalId: transactionalId_, producerId: producerId_, producerEpoch: producerEpoch_, participant: participant_, addsParticipant: addsParticipant_, revision: revision_ };
+    return { transactionalId: transactionalId_, producerId: producerId_, producerEpoch: producerEpoch_, participant: participant_, addsParticipant: addsParticipant_, revision: revision_, trustedEpoch: trustedEpoch_, isPreview: isPreview_ };
   },
   decode(bytes: Uint8Array): VerifyTransactionRequest {
     return decodeMessage('VerifyTransactionRequest', bytes, (reader) => VerifyTransactionRequest.read(reader, reader.len));
@@ -57,7 +69,7 @@ export const VerifyTransactionRequest = {
 };
 
 export interface VerifyTransactionResponse {
-  /** The number of the open transaction. */
+  /** The number of the open transaction. 0 if a preview cannot tell. */
   readonly number: number;
 }
 

@@ -25,6 +25,8 @@ export interface StoredTransaction {
   readonly updatedAtMs: number;
   /** The name of the principal that is charged for the ID. */
   readonly owner: string;
+  /** The transaction before this one, while its markers are outstanding. Needs feature level 2. */
+  readonly earlier?: StoredDecidedTransaction | undefined;
 }
 
 export const StoredTransaction = {
@@ -42,6 +44,7 @@ export const StoredTransaction = {
     if (message.startedAtMs !== 0) writeVarint64(writer.uint32(88), 'uint64', message.startedAtMs);
     if (message.updatedAtMs !== 0) writeVarint64(writer.uint32(96), 'uint64', message.updatedAtMs);
     if (message.owner.length > 0) writer.uint32(122).string(message.owner);
+    if (message.earlier !== undefined) StoredDecidedTransaction.write(message.earlier, writer.uint32(130).fork()).ldelim();
     return writer;
   },
   encode(message: StoredTransaction): readonly Uint8Array[] {
@@ -61,6 +64,7 @@ export const StoredTransaction = {
     let startedAtMs_: number = 0;
     let updatedAtMs_: number = 0;
     let owner_: string = '';
+    let earlier_: StoredDecidedTransaction | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -77,14 +81,56 @@ export const StoredTransaction = {
         case 88: startedAtMs_ = readVarint64(reader, 'uint64', 'started_at_ms'); break;
         case 96: updatedAtMs_ = readVarint64(reader, 'uint64', 'updated_at_ms'); break;
         case 122: owner_ = countValue(reader.string()); break;
+        case 130: earlier_ = StoredDecidedTransaction.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { version: version_, phase: phase_, producer: producer_, previous: previous_, writer: writer_, instanceId: instanceId_, timeoutMs: timeoutMs_, number: number_, participants: participants_, revision: revision_, startedAtMs: startedAtMs_, updatedAtMs: updatedAtMs_, owner: owner_ };
+    return { version: version_, phase: phase_, producer: producer_, previous: previous_, writer: writer_, instanceId: instanceId_, timeoutMs: timeoutMs_, number: number_, participants: participants_, revision: revision_, startedAtMs: startedAtMs_, updatedAtMs: updatedAtMs_, owner: owner_, earlier: earlier_ };
   },
   decode(bytes: Uint8Array): StoredTransaction {
     return decodeMessage('StoredTransaction', bytes, (reader) => StoredTransaction.read(reader, reader.len));
+  },
+};
+
+export interface StoredDecidedTransaction {
+  readonly writer?: ProducerIdentity | undefined;
+  readonly number: number;
+  readonly isCommit: boolean;
+  readonly participants: readonly StoredParticipant[];
+}
+
+export const StoredDecidedTransaction = {
+  write(message: StoredDecidedTransaction, writer: Writer): Writer {
+    if (message.writer !== undefined) ProducerIdentity.write(message.writer, writer.uint32(10).fork()).ldelim();
+    if (message.number !== 0) writeVarint64(writer.uint32(16), 'uint64', message.number);
+    if (message.isCommit) writer.uint32(24).bool(message.isCommit);
+    for (const item of message.participants) StoredParticipant.write(item, writer.uint32(34).fork()).ldelim();
+    return writer;
+  },
+  encode(message: StoredDecidedTransaction): readonly Uint8Array[] {
+    return [StoredDecidedTransaction.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): StoredDecidedTransaction {
+    let writer_: ProducerIdentity | undefined = undefined;
+    let number_: number = 0;
+    let isCommit_: boolean = false;
+    const participants_: StoredParticipant[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: writer_ = ProducerIdentity.read(reader, beginNested(reader)); break;
+        case 16: number_ = readVarint64(reader, 'uint64', 'number'); break;
+        case 24: isCommit_ = reader.bool(); break;
+        case 34: checkListLimit(participants_.length, 'participants', 10000); participants_.push(StoredParticipant.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { writer: writer_, number: number_, isCommit: isCommit_, participants: participants_ };
+  },
+  decode(bytes: Uint8Array): StoredDecidedTransaction {
+    return decodeMessage('StoredDecidedTransaction', bytes, (reader) => StoredDecidedTransaction.read(reader, reader.len));
   },
 };
 

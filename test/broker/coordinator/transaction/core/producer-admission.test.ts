@@ -40,6 +40,30 @@ describe('ProducerAdmission', () => {
     ]).toEqual(['ignore', 'apply']);
   });
 
+  it('admits a preview only until its verification ends, and does not count it as recorded', () => {
+    const admission = new ProducerAdmission();
+    expect(admission.admitEarly(writer, 7)).toBe(false);
+    admission.beginVerification();
+    admission.admitEarly(writer, 7);
+    expect([admission.admits(writer), admission.recordedNumber]).toEqual([true, undefined]);
+    admission.endVerification(writer, undefined);
+    expect([admission.admits(writer), admission.isIdle]).toEqual([false, true]);
+  });
+
+  it('keeps the writes and the marker of the next transaction behind the previous marker', () => {
+    const admission = new ProducerAdmission();
+    const next = { ...writer, producerEpoch: 5 };
+    admission.beginVerification();
+    admission.endVerification(next, 8);
+    expect([
+      admission.admits(next, 4),
+      admission.judgeMarker({ ...tv2, number: 8, producerEpoch: producerEpoch(5) }, 4),
+      admission.judgeMarker(tv2, 4),
+    ]).toEqual([false, 'too-early', 'apply']);
+    admission.end(7);
+    expect(admission.admits(next)).toBe(true);
+  });
+
   it('confirms a marker for inherited writes unless their epoch identifies them', () => {
     const admission = new ProducerAdmission();
     expect([admission.judgeMarker(tv1, 4), admission.judgeMarker(tv2, 4)]).toEqual([

@@ -1,8 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type {
-  Participant,
-  ProducerIdentity,
-  TransactionState,
+import {
+  type Participant,
+  type ProducerIdentity,
+  replayTransaction,
+  type TransactionState,
+  type Transactions,
 } from '../../../../../broker/coordinator/transaction/core/transaction-state.ts';
 import {
   answerInquiry,
@@ -93,6 +95,47 @@ describe('decideEnlist', () => {
       key: String(index),
     }));
     expect(enlist(openedBy(first), first, many)).toMatchObject({ code: 'INVALID_REQUEST' });
+  });
+});
+
+describe('a transaction that opens before the previous one has finished', () => {
+  const overlap = (state: TransactionState, participants: readonly Participant[] = [participant]) =>
+    decideEnlist(
+      state,
+      { ...state.producer, participants, addsParticipant: true, revision: 1 },
+      { ...context, mayOverlap: true },
+    );
+  const ending = accepted(end(openedBy(last), last, true));
+  const both = accepted(overlap(ending));
+
+  it('leaves that one claimed, even under its old producer ID', () => {
+    const transactions: Transactions = { byId: new Map(), byWriter: new Map() };
+    const claims = (state: TransactionState) => {
+      replayTransaction(transactions, { transactionalId: 'a', state });
+      return [last, fresh].map(
+        (writer) =>
+          answerInquiry(transactions.byWriter.get(writer.producerId), writer, participant)
+            .unfinishedNumber,
+      );
+    };
+    expect(claims(both)).toEqual([1, 2]);
+    expect(claims(finishTransaction(both, 0))).toEqual([undefined, 2]);
+  });
+
+  it('can be decided, but finishes second and makes a third one wait', () => {
+    const decided = accepted(end(both, fresh, false));
+    expect(overlap(decided).kind).toBe('needs-markers');
+    const next = finishTransaction(decided, 0);
+    expect([next.phase, overlap(next).kind]).toEqual(['aborting', 'accepted']);
+  });
+
+  it('waits instead if the two would share an epoch, or not fit in one record', () => {
+    const many = Array.from({ length: limits.maxTransactionParticipants }, (_, index) => ({
+      ...participant,
+      key: String(index),
+    }));
+    expect(overlap(accepted(end(openedBy(first), first, true, false))).kind).toBe('needs-markers');
+    expect(overlap(ending, many).kind).toBe('needs-markers');
   });
 });
 
