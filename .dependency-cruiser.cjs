@@ -183,7 +183,7 @@ const libraries = [
   restrict(
     'sockets',
     '^(node:)?(net|tls)$',
-    ['^proto/(link|runtime)/node/', '^broker/testing/faults/fault-proxy'],
+    ['^proto/(link|runtime)/node/', '^broker/testing/faults/client-relay'],
     'the link and socket ports',
   ),
   restrict(

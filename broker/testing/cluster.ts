@@ -1,6 +1,7 @@
 /**
  * `highwater/testing`: a whole cluster in one process, with real nodes and real connections on free
- * ports. Tests can kill, pause, isolate and slow its nodes. `highwater dev` uses it too.
+ * ports. Tests can kill, pause, isolate and slow its nodes, and put a network between them.
+ * `highwater dev` uses it too.
  * @module highwater/testing
  */
 
@@ -10,14 +11,30 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { rejectUnknownOptions, validateOptions } from '../../client/validation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { Network, type NetworkDescription } from '../../proto/model/network.ts';
 import { createNodeConfig } from '../../proto/model/node-settings.ts';
 import { rejectFakeTimers } from '../../proto/runtime/node/fake-timers.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { endOfTick } from '../../proto/runtime/tick.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
-import { type DevLayout, type DevNode, devLayout, devSettings } from './dev/layout.ts';
+import {
+  type DevLayout,
+  type DevNode,
+  devLayout,
+  devNodeCount,
+  devSettings,
+} from './dev/layout.ts';
 import { createFaultyRuntime, type FaultInjector } from './faults/faulty-runtime.ts';
+
+export type {
+  Bandwidth,
+  LinkEnd,
+  Network,
+  NetworkDescription,
+  NetworkLink,
+  NetworkPreset,
+} from '../../proto/model/network.ts';
 
 export interface ClusterOptions {
   /**
@@ -31,6 +48,11 @@ export interface ClusterOptions {
   readonly port?: number;
   /** Settings for every node, such as `{ 'session-ms': '500' }`. */
   readonly settings?: Readonly<Record<string, string>>;
+  /**
+   * The distances between the nodes and to the clients, such as `'regions'`. Without it there are
+   * none, and only the links between nodes can be changed later.
+   */
+  readonly network?: NetworkDescription;
 }
 
 const optionNames: Readonly<Record<keyof ClusterOptions, true>> = {
@@ -38,6 +60,7 @@ const optionNames: Readonly<Record<keyof ClusterOptions, true>> = {
   data: true,
   port: true,
   settings: true,
+  network: true,
 };
 
 /** Called when a node stops on a fatal error, where a real process would have exited. */
@@ -45,6 +68,8 @@ type OnFailure = (failure: HighwaterError) => void;
 
 /** A running cluster. Nodes are numbered from 1. */
 export class Cluster implements AsyncDisposable {
+  /** Changes, slows, cuts and resets links while the cluster runs. */
+  readonly network: Network;
   readonly #layout: DevLayout;
   readonly #options: ClusterOptions;
   readonly #directory: string;
@@ -61,11 +86,11 @@ export class Cluster implements AsyncDisposable {
   #closing: Promise<void> | undefined;
 
   private constructor(
-    layout: DevLayout,
-    directory: string,
+    { layout, directory, network }: { layout: DevLayout; directory: string; network: Network },
     options: ClusterOptions,
     onFailure: OnFailure,
   ) {
+    this.network = network;
     this.#onFailure = onFailure;
     this.#layout = layout;
     this.#directory = directory;
@@ -89,17 +114,17 @@ export class Cluster implements AsyncDisposable {
         'INVALID_REQUEST',
         `invalid node count ${nodes}: expected a positive integer`,
       );
+    const network = new Network(
+      options.network,
+      devNodeCount(options.data, options.nodes),
+      options.network === undefined ? 'if-described' : 'always',
+    );
     const directory = options.data ?? mkdtempSync(join(tmpdir(), 'highwater-'));
     const layout = await devLayout(directory, {
       count: options.nodes,
       ...(options.port === undefined ? {} : { port: options.port }),
     });
-    if (layout.hasProxies)
-      throw new HighwaterError(
-        'INVALID_CONFIG',
-        `${directory} holds a multi-process cluster; start it with highwater dev --processes`,
-      );
-    const cluster = new Cluster(layout, directory, options, onFailure);
+    const cluster = new Cluster({ layout, directory, network }, options, onFailure);
     try {
       await Promise.all(cluster.#layout.nodes.map(({ id }) => cluster.restart(id)));
       await cluster.#ready(signal);
@@ -231,6 +256,8 @@ export class Cluster implements AsyncDisposable {
     // The close takes a tick each to be sent, received and answered.
     for (let tick = 0; tick < 3; tick++) await endOfTick(nodeClock);
     await Promise.all(this.#layout.nodes.map(({ id }) => this.kill(id)));
+    // Lets the clients learn that their connections have closed.
+    this.network.healAll();
     if (this.#options.data === undefined)
       await rm(this.#directory, { recursive: true, force: true, maxRetries: 5 });
   }
@@ -266,7 +293,7 @@ export class Cluster implements AsyncDisposable {
       ...Object.fromEntries(devSettings(this.#layout, node)),
       ...this.#options.settings,
     });
-    const { runtime, faults } = createFaultyRuntime(config);
+    const { runtime, faults } = createFaultyRuntime(config, this.network);
     const running = await startNode(config, runtime, this.#stop.signal);
     this.#nodes.set(node.id, { node: running, faults, outages: new Set() });
     void running.failed.then((cause) =>

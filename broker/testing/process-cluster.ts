@@ -1,12 +1,13 @@
 /**
  * A local cluster with one process per node, for fault injection. Nodes can be killed, paused and
- * restarted. With proxies, the links between them can be cut and throttled.
+ * restarted. On a test network, their links can be delayed, slowed and cut.
  */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { FaultProxy } from './faults/fault-proxy.ts';
+import type { NetworkDescription } from '../../proto/model/network.ts';
+import { ProcessNetwork } from './faults/process-network.ts';
 import { freePorts } from './free-ports.ts';
 import { ProcessNode } from './process-node.ts';
 
@@ -17,10 +18,11 @@ export interface ProcessClusterOptions {
   readonly controllers?: number;
   /** Settings of every node, by name. */
   readonly settings?: Readonly<Record<string, string>>;
-  /** Routes peer links through the fault proxy. */
-  readonly hasProxies?: boolean;
-  /** Routes client connections through the fault proxy. */
-  readonly hasClientProxies?: boolean;
+  /**
+   * The distances between the nodes. Clients connect directly, unless it mentions them. Without it,
+   * the nodes are plain `highwater server` processes.
+   */
+  readonly network?: NetworkDescription;
   /** An empty directory, by default a temporary one. `stop` removes it in either case. */
   readonly directory?: string;
   /** Script to run for each node. Defaults to the built `highwater` executable. */
@@ -37,30 +39,28 @@ export interface ProcessClusterOptions {
   readonly signal?: AbortSignal;
 }
 
-const portsPerNode = 5;
+const portsPerNode = 3;
 
-/** A node's roles and ports. An advertised port is a proxy's, or else the listening port. */
+/** A node's roles and ports. */
 interface NodePlan {
   readonly id: number;
   readonly isBroker: boolean;
   readonly isController: boolean;
   readonly listen: number;
-  readonly advertised: number;
   readonly peerListen: number;
-  readonly peerAdvertised: number;
   readonly http: number;
 }
 
 export class ProcessCluster {
   readonly nodes: readonly ProcessNode[];
   readonly directory: string;
-  /** Has no effect unless the cluster was started with proxies. */
-  readonly network: FaultProxy;
+  /** Has no effect unless the cluster was started with a `network`. */
+  readonly network: ProcessNetwork;
   readonly #brokers: readonly string[];
 
   private constructor(
     directory: string,
-    network: FaultProxy,
+    network: ProcessNetwork,
     nodes: readonly ProcessNode[],
     brokers: readonly string[],
   ) {
@@ -72,19 +72,13 @@ export class ProcessCluster {
 
   /** Resolves once every node is ready. */
   static async start(options: ProcessClusterOptions): Promise<ProcessCluster> {
+    const network = new ProcessNetwork(options.network, options.nodes + (options.controllers ?? 0));
     const directory = options.directory ?? (await mkdtemp(join(tmpdir(), 'highwater-')));
     const plans = await planNodes(options);
-    const network = new FaultProxy();
     const quorum = plans
       .filter(({ isController }) => isController)
-      .map(({ id, peerAdvertised }) => `${id}@127.0.0.1:${peerAdvertised}`)
+      .map(({ id, peerListen }) => `${id}@${loopback(peerListen)}`)
       .join(',');
-    for (const plan of plans) {
-      if (plan.peerAdvertised !== plan.peerListen)
-        await network.proxyPeers(plan.id, plan.peerAdvertised, plan.peerListen);
-      if (plan.advertised !== plan.listen)
-        await network.proxyClients(plan.id, plan.advertised, plan.listen);
-    }
     const nodes = plans.map(
       (plan) =>
         new ProcessNode({
@@ -96,14 +90,13 @@ export class ProcessCluster {
           logPath: join(directory, `node-${plan.id}.log`),
           directory,
           execPath: options.execPath,
+          network: options.network === undefined ? undefined : network,
           onMessage: (message) => options.onMessage?.(plan.id, message),
           ...(options.program === undefined ? {} : { program: options.program }),
           ...(options.environment === undefined ? {} : { environment: options.environment }),
         }),
     );
-    const brokers = plans
-      .filter(({ isBroker }) => isBroker)
-      .map(({ advertised }) => loopback(advertised));
+    const brokers = plans.filter(({ isBroker }) => isBroker).map(({ listen }) => loopback(listen));
     const cluster = new ProcessCluster(directory, network, nodes, brokers);
     for (const node of nodes) node.start();
     const killAll = (): void => {
@@ -137,16 +130,15 @@ export class ProcessCluster {
   /** Kills every node and removes the directory. */
   async stop(): Promise<void> {
     await Promise.all(this.nodes.map((node) => node.close('SIGKILL')));
-    await this.network.close();
     await rm(this.directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 });
   }
 }
 
 async function planNodes(options: ProcessClusterOptions): Promise<NodePlan[]> {
-  const { nodes, controllers = 0, hasProxies = false, hasClientProxies = false } = options;
+  const { nodes, controllers = 0 } = options;
   const ports = await freePorts((nodes + controllers) * portsPerNode);
   return Array.from({ length: nodes + controllers }, (_, index) => {
-    const [listen = 0, peerListen = 0, http = 0, peerProxy = 0, proxy = 0] = ports.slice(
+    const [listen = 0, peerListen = 0, http = 0] = ports.slice(
       index * portsPerNode,
       (index + 1) * portsPerNode,
     );
@@ -156,9 +148,7 @@ async function planNodes(options: ProcessClusterOptions): Promise<NodePlan[]> {
       isBroker,
       isController: controllers === 0 || !isBroker,
       listen,
-      advertised: hasClientProxies && isBroker ? proxy : listen,
       peerListen,
-      peerAdvertised: hasProxies ? peerProxy : peerListen,
       http,
     };
   });
@@ -174,9 +164,7 @@ function serverSettings(plan: NodePlan, directory: string, quorum: string): [str
     ['disk-reserve-bytes', '0'],
     ['quorum', quorum],
     ['listen', loopback(plan.listen)],
-    ['advertised-listen', loopback(plan.advertised)],
     ['peer-listen', loopback(plan.peerListen)],
-    ['advertised-peer-listen', loopback(plan.peerAdvertised)],
     ['http-listen', loopback(plan.http)],
   ];
 }

@@ -7,6 +7,7 @@ import { createWriteStream } from 'node:fs';
 import { get } from 'node:http';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { isNetworkReceipt, type ProcessNetwork } from './faults/process-network.ts';
 
 export interface ProcessNodeOptions {
   readonly id: number;
@@ -21,6 +22,8 @@ export interface ProcessNodeOptions {
   readonly environment?: NodeJS.ProcessEnv;
   /** Working directory. Defaults to that of this process. */
   readonly directory?: string;
+  /** The test network. A `program` has to call `joinParentNetwork`. */
+  readonly network?: ProcessNetwork | undefined;
   /** Receives the IPC messages of a `program` that sends any. */
   readonly onMessage?: (message: unknown) => void;
 }
@@ -41,6 +44,7 @@ export class ProcessNode {
   #exited: Promise<number | null> = Promise.resolve(null);
   /** Until the child has bound its ports, a response from them may come from another process. */
   #isListening = false;
+  #isPaused = false;
   #isClosed = false;
 
   constructor(options: ProcessNodeOptions) {
@@ -90,9 +94,10 @@ export class ProcessNode {
     if (this.#isClosed) return;
     const { settings, program, environment, directory, logPath } = this.#options;
     const flags = [...settings].flatMap(([name, value]) => [`--${name}`, value]);
-    const { execPath = process.execPath } = this.#options;
-    const child = spawn(execPath, [program ?? defaultProgram, 'server', ...flags], {
-      env: environment ?? process.env,
+    const { execPath = process.execPath, network } = this.#options;
+    const command = network !== undefined && program === undefined ? 'test-server' : 'server';
+    const child = spawn(execPath, [program ?? defaultProgram, command, ...flags], {
+      env: { ...(environment ?? process.env), ...network?.environment },
       // The IPC channel closes when this process exits, which stops the node.
       stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
       ...(directory === undefined ? {} : { cwd: directory }),
@@ -102,7 +107,11 @@ export class ProcessNode {
     file.on('error', () => file.destroy());
     this.#child = child;
     this.#isListening = false;
-    child.on('message', (message) => this.#options.onMessage?.(message));
+    this.#isPaused = false;
+    network?.attach(child, () => this.#isPaused);
+    child.on('message', (message) => {
+      if (!isNetworkReceipt(message)) this.#options.onMessage?.(message);
+    });
     // A server writes to stdout only to print its addresses, once it is listening.
     child.stdout?.on('data', () => (this.#isListening = true));
     this.#exited = new Promise((resolve) => {
@@ -145,10 +154,12 @@ export class ProcessNode {
   }
 
   pause(): void {
+    this.#isPaused = true;
     this.#child?.kill('SIGSTOP');
   }
 
   resume(): void {
+    this.#isPaused = false;
     this.#child?.kill('SIGCONT');
   }
 

@@ -28,7 +28,7 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
   beforeAll(async () => {
     cluster = await ProcessCluster.start({
       nodes: 3,
-      hasProxies: true,
+      network: 'local',
       settings: { 'session-ms': '1000' },
     });
     front = await startConsoleProxy(new ProcessControl(cluster.nodes, cluster.network), 0);

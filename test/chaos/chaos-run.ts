@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Acks, type Client, connect } from '../../client/index.ts';
+import type { NetworkDescription } from '../../proto/model/network.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
@@ -34,6 +35,7 @@ export interface ChaosOptions {
   readonly log: (line: string) => void;
   /** The names of the optional workloads to add. */
   readonly workloads: readonly string[];
+  readonly network?: NetworkDescription;
   /** Restricts the run to these faults. */
   readonly only?: readonly string[];
 }
@@ -65,7 +67,7 @@ const allowedAtLeader: readonly AnomalyName[] = [
 
 export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
   const { minutes, log } = options;
-  const cluster = await startNodes();
+  const cluster = await startNodes(options.network ?? 'local');
   const history: Operation[] = [];
   const violations: string[] = [];
   try {
@@ -139,12 +141,12 @@ function saveEvidence(
 }
 
 /** Starts nodes that scrub quickly, so that corruption is detected within the run. */
-async function startNodes(): Promise<ProcessCluster> {
+async function startNodes(network: NetworkDescription): Promise<ProcessCluster> {
   const directory = mkdtempSync(join(tmpdir(), 'highwater-chaos-'));
   return ProcessCluster.start({
     nodes,
     directory,
-    hasProxies: true,
+    network,
     readyMs: 180_000,
     program: await bundleProgram(fileURLToPath(new URL('./disk/node.ts', import.meta.url))),
     environment: {

@@ -141,7 +141,7 @@ export async function injectFaults(options: InjectionOptions): Promise<Injection
 
 /** Clears all network and disk faults, and resumes or restarts every node. */
 export function heal(cluster: ProcessCluster): void {
-  cluster.network.heal();
+  cluster.network.healAll();
   for (const node of cluster.nodes) {
     setDiskFaults(node.data, {});
     if (node.isRunning) node.resume();

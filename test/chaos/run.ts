@@ -1,4 +1,5 @@
 /** Entry point of `npm run chaos`. */
+import { networkPresets, parseNetwork } from '../../proto/model/network.ts';
 import { summarizeViolations } from '../support/evidence.ts';
 import { parseToolOptions } from '../support/tool-options.ts';
 import { type ChaosResult, runChaos } from './chaos-run.ts';
@@ -13,6 +14,8 @@ const usage = `Injects random faults into a four-node cluster under load, then c
   --only FAULT,...   ${Object.keys(faultsByName).join(', ')}
   --workloads A,...  run only these beside the plain producers and readers, or none:
                      ${Object.keys(optionalWorkloads).join(', ')}
+  --network NAME     ${Object.keys(networkPresets).join(', ')}
+  --link LINK        change a link of that network, such as 1-3:80ms,jitter=5ms; repeatable
 
 The kafka workload needs Python 3. Some workloads need a few minutes to be conclusive.
 
@@ -26,6 +29,8 @@ const { values } = parseToolOptions(usage, {
     seed: { type: 'string', default: '1' },
     only: { type: 'string' },
     workloads: { type: 'string' },
+    network: { type: 'string', default: 'local' },
+    link: { type: 'string', multiple: true, default: [] },
   },
 });
 
@@ -76,12 +81,17 @@ for (const seed of parseSeeds(values.seed)) {
     minutes,
     log,
     workloads,
+    network: parseNetwork(values.network, values.link),
     ...(only === undefined ? {} : { only }),
   });
   process.stdout.write(`${formatReport(seed, result).join('\n')}\n`);
   if (result.violations.length === 0) continue;
   process.exitCode = 1;
-  const added = named === undefined ? '' : ` --workloads ${values.workloads}`;
+  const added = [
+    named === undefined ? '' : ` --workloads ${values.workloads}`,
+    ` --network ${values.network}`,
+    ...values.link.map((link) => ` --link ${link}`),
+  ].join('');
   process.stdout.write(`rerun: npm run chaos -- --minutes ${minutes} --seed ${seed}${added}\n`);
   break;
 }

@@ -13,7 +13,7 @@ let cluster: ProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start({ nodes: 3, hasProxies: true });
+  cluster = await ProcessCluster.start({ nodes: 3, network: 'local' });
   client = await connect({ brokers: cluster.brokers });
 });
 afterAll(async () => {
@@ -118,8 +118,8 @@ describe('kafkajs', () => {
     };
     const leader = async () => (await client.admin.describeTopic(topic)).partitions[0]?.leader ?? 3;
     await sendTo(3);
-    cluster.network.isolate(3, [1, 2]);
-    onTestFinished(() => cluster.network.heal());
+    cluster.network.cutBoth(3, [1, 2]);
+    onTestFinished(() => cluster.network.healAll());
     await expect.poll(leader, patient).not.toBe(3);
     await sendTo(await leader());
     await expect(sendTo(3)).rejects.toThrow('not the leader');

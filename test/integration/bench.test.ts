@@ -16,7 +16,7 @@ describe('highwater bench on a running cluster', () => {
   let at: string;
 
   beforeAll(async () => {
-    cluster = await ProcessCluster.start({ nodes: 1, hasProxies: true });
+    cluster = await ProcessCluster.start({ nodes: 1 });
     client = await connect({ brokers: cluster.brokers });
     at = `--brokers ${cluster.brokers.join()}`;
   });
@@ -41,14 +41,13 @@ describe('highwater bench on a running cluster', () => {
     return find();
   }
 
-  it('bounds each sample, removes its topics, and says that a fault proxy was in the way', async () => {
-    const { rows, warnings } = await runBench(
+  it('bounds each sample, and removes its topics', async () => {
+    const { rows } = await runBench(
       `${at} --quick --rounds 1 --warm-up 0 --acks all --flush os --generators 2 --max-disk 16MiB`,
     );
     const samples = rows.flatMap((row) => row.samples);
     expect(samples.map(({ kind }) => kind)).toEqual(['latency', 'throughput', 'load']);
     for (const { records } of samples) expect(records * 1024).toBeLessThanOrEqual(16 * 2 ** 20);
-    expect(warnings).toContainEqual(expect.stringContaining('passed through the fault proxy'));
     expect(await benchTopics()).toEqual([]);
   });
 

@@ -62,6 +62,15 @@ it.each([
     ],
   ],
   [
+    'across-regions.ts',
+    [
+      ...['leader', 'semi-sync', 'all'].map(
+        (acks) => expect.stringMatching(`^acks=${acks} took \\d+ ms$`) as string,
+      ),
+      'with node 2 cut off, nodes 1 and 3 stored the record',
+    ],
+  ],
+  [
     'read-your-writes.ts',
     [
       'written at offset 0; the token has grown: true',

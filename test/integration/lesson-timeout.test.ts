@@ -6,10 +6,10 @@ import { Probes, verifyReplicas } from '../../broker/tools/demo/probes.ts';
 const lesson: Lesson = {
   takeaway: '',
   async play(stage) {
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     await cluster.createTopic({ 'replica.lag.time.max.ms': 1_000 });
     const { id } = await cluster.leader();
-    cluster.faults.blockReplication(id, cluster.othersThan(id).slice(0, 1));
+    await cluster.faults.blockReplication(id, cluster.othersThan(id).slice(0, 1));
     const probes = new Probes(cluster);
     await probes.send(cluster.client, cluster.target, { acks: 'all' });
     await verifyReplicas(stage.claims, cluster, { probes });

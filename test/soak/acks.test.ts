@@ -17,7 +17,8 @@ async function sendToIsolatedLeader(
   await producer.send({ ...place, value: 'before' }, { acks: 'all' });
   const leader = await waitForLeader(client, place, 3);
   const followers = [1, 2, 3].filter((id) => id !== leader);
-  cluster.network.isolate(leader, followers);
+  cluster.network.cutBoth(leader, followers);
+  await cluster.network.sync();
   const sent = producer.send({ ...place, value: 'alone' });
   // An acknowledgement is expected here, so wait for it however slow the disk is.
   if (acks === 'leader') await sent;
@@ -26,8 +27,8 @@ async function sendToIsolatedLeader(
     new Promise<'unanswered'>((resolve) => setTimeout(() => resolve('unanswered'), 800)),
   ]);
   await cluster.node(leader).kill('SIGKILL');
-  cluster.network.drop(leader);
-  cluster.network.heal();
+  cluster.network.reset(leader, 'nodes');
+  cluster.network.healAll();
   await waitForLeader(client, place, 2);
   cluster.node(leader).start();
   await waitForLeader(client, place, 3);
@@ -45,7 +46,7 @@ async function logBytesIn(data: string): Promise<number> {
 
 describe('leader failure', () => {
   test('acks=leader can lose an acknowledged record when the leader dies', () =>
-    withCluster({ hasProxies: true }, async (fixture) => {
+    withCluster({ network: 'local' }, async (fixture) => {
       expect(await sendToIsolatedLeader(fixture, 'leader')).toBe('acknowledged');
       const { cluster, client, place } = fixture;
       for (const { id } of cluster.nodes) {
@@ -57,7 +58,7 @@ describe('leader failure', () => {
   test.each(['semi-sync', 'all'] as const)(
     'acks=%s never acknowledges a record that only the leader has',
     (acks) =>
-      withCluster({ hasProxies: true }, async (fixture) => {
+      withCluster({ network: 'local' }, async (fixture) => {
         expect(await sendToIsolatedLeader(fixture, acks)).toBe('unanswered');
       }),
   );
@@ -83,7 +84,7 @@ describe('leader failure', () => {
   );
 
   test('the new leader deduplicates the retry of a replicated but unacknowledged record', () =>
-    withCluster({ hasProxies: true }, async (fixture) => {
+    withCluster({ network: 'local' }, async (fixture) => {
       const { cluster, client, place } = fixture;
       const producer = client.producer({ acks: 'all' });
       await producer.send({ ...place, value: 'before' });
@@ -92,7 +93,8 @@ describe('leader failure', () => {
       const bytesAt = () => Promise.all(followers.map(({ data }) => logBytesIn(data)));
       const [before = 0] = await bytesAt();
       // The followers receive the record, but their acknowledgements are blocked.
-      for (const { id } of followers) cluster.network.hold(id, leader);
+      for (const { id } of followers) cluster.network.cut(id, leader);
+      await cluster.network.sync();
       const sending = producer.send({ ...place, value: 'once' });
       await until(
         bytesAt,
@@ -100,8 +102,8 @@ describe('leader failure', () => {
         'the followers to store the record',
       );
       await cluster.node(leader).kill('SIGKILL');
-      cluster.network.drop(leader);
-      cluster.network.heal();
+      cluster.network.reset(leader, 'nodes');
+      cluster.network.healAll();
       expect(await sending).toMatchObject({ offset: 1n, isDuplicate: true });
       for (const { id } of followers) {
         const texts = async () =>

@@ -86,7 +86,7 @@ const partitionMs = 3_000;
 const controllers = [3, 4, 5];
 
 test('asymmetric and partial partitions cause at most one controller election and keep reads linearizable', async () => {
-  const cluster = await ProcessCluster.start({ nodes: 2, controllers: 3, hasProxies: true });
+  const cluster = await ProcessCluster.start({ nodes: 2, controllers: 3, network: 'local' });
   try {
     const client = await connect({ brokers: cluster.brokers });
     const registers = ['one', 'two', 'three'];
@@ -106,9 +106,9 @@ test('asymmetric and partial partitions cause at most one controller election an
         standbyB,
         broker: 1,
       }))
-        cluster.network.hold(from, to);
+        cluster.network.cut(from, to);
       await new Promise((resolve) => setTimeout(resolve, partitionMs));
-      cluster.network.heal();
+      cluster.network.healAll();
       await clients.waitForProgress(5);
       const after = await quorumState(client);
       const leaders = (await countElections(cluster)) - leadersBefore;

@@ -10,7 +10,7 @@ import { ProcessCluster } from '../support/process-cluster.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 it('keeps grants linearizable and stale tokens out of the log through pauses, kills and partitions', async () => {
-  const cluster = await ProcessCluster.start({ nodes: 3, hasProxies: true, disk: 'lossy' });
+  const cluster = await ProcessCluster.start({ nodes: 3, network: 'local', disk: 'lossy' });
   onTestFinished(() => cluster.stop());
   await using client = await connect({ brokers: cluster.brokers, logger: false });
   const workload = await startLockWorkload({ cluster, client, random: new SeededRandom(1) });
@@ -48,11 +48,11 @@ it('keeps grants linearizable and stale tokens out of the log through pauses, ki
       await awaitProgress().finally(() => killed.start());
 
       const { id } = await leader();
-      cluster.network.isolate(
+      cluster.network.cutBoth(
         id,
         [1, 2, 3].filter((other) => other !== id),
       );
-      await awaitProgress().finally(() => cluster.network.heal());
+      await awaitProgress().finally(() => cluster.network.healAll());
     }
     await awaitCount('SIGKILL', 1);
     await awaitCount('expired', 1);

@@ -31,7 +31,7 @@ async function steadyLeader(
 
 describe('network partitions', () => {
   test('an isolated leader is replaced and truncates its log after healing', () =>
-    withCluster({ hasProxies: true }, async (fixture) => {
+    withCluster({ network: 'local' }, async (fixture) => {
       const { cluster, client, place } = fixture;
       const writer = new SteadyWriter(client, { topic: place.topic });
       const leader = await steadyLeader(fixture, writer);
@@ -42,7 +42,7 @@ describe('network partitions', () => {
         acks: 'all',
         idempotent: false,
       });
-      cluster.network.isolate(leader, othersThan(leader));
+      cluster.network.cutBoth(leader, othersThan(leader));
       const alone = staleProducer.send({ ...place, value: 'alone' }).then(
         () => 'acknowledged',
         () => 'failed',
@@ -54,7 +54,7 @@ describe('network partitions', () => {
       );
       await writer.waitForAcks(100);
       expect(await alone).toBe('failed');
-      cluster.network.heal();
+      cluster.network.healAll();
       await waitForLeader(client, place, 3);
       await writer.waitForAcks(100);
       await writer.stop();
@@ -66,18 +66,18 @@ describe('network partitions', () => {
     }));
 
   test('a leader cut off from only its followers yields leadership without failing a send', () =>
-    withCluster({ hasProxies: true, controllers: 1 }, async (fixture) => {
+    withCluster({ network: 'local', controllers: 1 }, async (fixture) => {
       const { cluster, client, place } = fixture;
       const writer = new SteadyWriter(client, { topic: place.topic });
       const leader = await steadyLeader(fixture, writer);
-      cluster.network.isolate(leader, othersThan(leader));
+      cluster.network.cutBoth(leader, othersThan(leader));
       await until(
         () => waitForLeader(client, place, 2),
         (next) => next !== leader,
         'another leader',
       );
       await writer.waitForAcks(100);
-      cluster.network.heal();
+      cluster.network.healAll();
       await waitForLeader(client, place, 3);
       await writer.stop();
       expect(writer.failed).toBe(0);
@@ -85,12 +85,12 @@ describe('network partitions', () => {
     }));
 
   test('a controller cut off from all brokers yields to a standby without failing a send', () =>
-    withCluster({ hasProxies: true, controllers: 3 }, async (fixture) => {
+    withCluster({ network: 'local', controllers: 3 }, async (fixture) => {
       const { cluster, client, place } = fixture;
       const writer = new SteadyWriter(client, { topic: place.topic });
       await steadyLeader(fixture, writer);
       const { controller: former = 0 } = await client.admin.describeCluster();
-      cluster.network.isolate(former, [1, 2, 3]);
+      cluster.network.cutBoth(former, [1, 2, 3]);
       await until(
         () => client.admin.describeCluster({ timeoutMs: 1_000 }),
         ({ controller = former }) => controller !== former,
@@ -105,16 +105,16 @@ describe('network partitions', () => {
   test.each(['to', 'from'] as const)(
     'no acknowledged record is lost when only traffic %s the leader is blocked',
     (direction) =>
-      withCluster({ hasProxies: true }, async (fixture) => {
+      withCluster({ network: 'local' }, async (fixture) => {
         const { cluster, client, place } = fixture;
         const writer = new SteadyWriter(client, { topic: place.topic });
         const leader = await steadyLeader(fixture, writer);
         for (const other of othersThan(leader)) {
-          if (direction === 'to') cluster.network.hold(other, leader);
-          else cluster.network.hold(leader, other);
+          if (direction === 'to') cluster.network.cut(other, leader);
+          else cluster.network.cut(leader, other);
         }
         await writer.waitForAcks(100);
-        cluster.network.heal();
+        cluster.network.healAll();
         await waitForLeader(client, place, 3);
         await writer.stop();
         await expectReplicated(client, place, { history: writer.history, replicas: [1, 2, 3] });
@@ -122,15 +122,15 @@ describe('network partitions', () => {
   );
 
   test('an isolated follower catches up after healing', () =>
-    withCluster({ hasProxies: true }, async (fixture) => {
+    withCluster({ network: 'local' }, async (fixture) => {
       const { cluster, client, place } = fixture;
       const writer = new SteadyWriter(client, { topic: place.topic });
       const leader = await steadyLeader(fixture, writer);
       const [follower = 0] = othersThan(leader);
-      cluster.network.isolate(follower, othersThan(follower));
+      cluster.network.cutBoth(follower, othersThan(follower));
       await waitForLeader(client, place, 2);
       await writer.waitForAcks(100);
-      cluster.network.heal();
+      cluster.network.healAll();
       await waitForLeader(client, place, 3);
       await writer.stop();
       expect(writer.failed).toBe(0);

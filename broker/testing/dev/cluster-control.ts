@@ -1,8 +1,8 @@
 /** Executes the web console's fault-injection buttons, on in-process nodes or child processes. */
 import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { Network } from '../../../proto/model/network.ts';
 import type { Cluster } from '../cluster.ts';
-import type { FaultProxy } from '../faults/fault-proxy.ts';
 import type { ProcessNode } from '../process-node.ts';
 
 export interface ClusterControl {
@@ -114,16 +114,16 @@ export class InProcessControl implements ClusterControl {
 const slowBytesPerSecond = 64 * 1024;
 
 /**
- * Controls child processes with SIGKILL, SIGSTOP and the fault proxy. Isolation only cuts peer
+ * Controls child processes with SIGKILL, SIGSTOP and the test network. Isolation only cuts peer
  * links; clients can still reach the node.
  */
 export class ProcessControl implements ClusterControl {
   readonly #nodes: readonly ProcessNode[];
-  readonly #network: FaultProxy | undefined;
+  readonly #network: Network | undefined;
   readonly #conditions = new Map<number, Condition>();
 
-  /** `network` is undefined if the nodes connect directly. */
-  constructor(nodes: readonly ProcessNode[], network: FaultProxy | undefined) {
+  /** `network` is undefined if the links cannot be changed. */
+  constructor(nodes: readonly ProcessNode[], network: Network | undefined) {
     this.#nodes = nodes;
     this.#network = network;
   }
@@ -165,7 +165,7 @@ export class ProcessControl implements ClusterControl {
         this.#conditions.set(id, 'running');
         return;
       case 'isolate':
-        this.#network?.isolate(id, this.#others(id));
+        this.#network?.cutBoth(id, 'nodes');
         this.#conditions.set(id, 'isolated');
         return;
       case 'slow':
@@ -207,8 +207,8 @@ export class ProcessControl implements ClusterControl {
     for (const other of this.#others(id)) {
       const condition = this.#conditions.get(other);
       if (condition === 'isolated') continue;
-      this.#network?.release(id, other);
-      this.#network?.release(other, id);
+      this.#network?.heal(id, other);
+      this.#network?.heal(other, id);
       if (condition === 'slowed') this.#slowBetween(id, other);
     }
   }

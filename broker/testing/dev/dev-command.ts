@@ -10,19 +10,25 @@ import {
 import { defaultBrokers } from '../../../client/cli/default-brokers.ts';
 import type { Output } from '../../../client/cli/output.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { parseAddress } from '../../../proto/model/node-settings.ts';
+import {
+  Network,
+  type NetworkDescription,
+  type NetworkPreset,
+  networkPresets,
+  parseNetwork,
+} from '../../../proto/model/network.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from '../cluster.ts';
-import { FaultProxy } from '../faults/fault-proxy.ts';
+import { ProcessNetwork } from '../faults/process-network.ts';
 import { ProcessNode } from '../process-node.ts';
 import { InProcessControl, ProcessControl } from './cluster-control.ts';
 import { type LessonHost, startConsoleProxy } from './console-proxy.ts';
 import {
   type DevLayout,
-  type DevNode,
   defaultClientPort,
   devLayout,
+  devNodeCount,
   devSettings,
   requirePort,
 } from './layout.ts';
@@ -60,8 +66,28 @@ const usage: Omit<Command, 'run'> = {
       description:
         'Data directory (default: ./data with --processes, otherwise a temporary directory that is removed on exit).',
     },
+    {
+      name: 'network',
+      value: 'NAME',
+      description: `Add round trips: ${Object.entries(networkPresets)
+        .map(([name, { summary }]) => `${name} (${summary})`)
+        .join(', ')}.`,
+    },
+    {
+      name: 'link',
+      value: 'LINK',
+      repeated: true,
+      description:
+        'Change a link of that network, as in 1-3:80ms,jitter=5ms,bandwidth=10MB/s. An end is a node ID, "nodes" or "client". 1-to-3:40ms delays one direction. Repeatable.',
+    },
   ],
-  examples: ['highwater dev', 'highwater dev --processes --data ./data', 'highwater dev --nodes 1'],
+  examples: [
+    'highwater dev',
+    'highwater dev --processes --data ./data',
+    'highwater dev --nodes 1',
+    'highwater dev --network regions',
+    'highwater dev --network zones --link 3-nodes:140ms --link client-nodes:20ms',
+  ],
 };
 
 async function runInProcess(context: CommandContext, lessons?: LessonHost): Promise<number> {
@@ -77,7 +103,7 @@ async function runInProcess(context: CommandContext, lessons?: LessonHost): Prom
       portInUseError(caught, data === undefined ? 'a temporary directory' : resolve(data)) ?? caught
     );
   });
-  printBanner(context.output, {
+  printBanner(context, {
     consoleUrl: proxy.address,
     brokers: cluster.brokers,
     ms: performance.now() - startMs,
@@ -92,7 +118,9 @@ async function runInProcess(context: CommandContext, lessons?: LessonHost): Prom
 async function startInProcess(context: CommandContext): Promise<Cluster | undefined> {
   const count = nodeCount(context);
   const data = context.option('data');
+  const network = readNetwork(context, data);
   const options = {
+    ...(network === undefined ? {} : { network }),
     port: await firstPort(context, data),
     ...(count === undefined ? {} : { nodes: count }),
     ...(data === undefined ? {} : { data: resolve(data) }),
@@ -115,8 +143,9 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
 async function runProcesses(context: CommandContext, lessons?: LessonHost): Promise<number> {
   const directory = resolve(context.option('data') ?? './data');
   const count = nodeCount(context);
+  const network = readNetwork(context, directory);
   const port = await firstPort(context, directory);
-  const layout = await devLayout(directory, { count, port, hasProxies: true });
+  const layout = await devLayout(directory, { count, port });
   const lock = await nodeFileSystem({}).lock(join(directory, 'cluster.lock'));
   if (lock === undefined)
     throw new HighwaterError(
@@ -124,7 +153,7 @@ async function runProcesses(context: CommandContext, lessons?: LessonHost): Prom
       `the cluster in ${directory} is already running; stop it first, or choose another --data`,
     );
   try {
-    const cluster = await startProcesses(layout, directory);
+    const cluster = startProcesses(layout, directory, network);
     try {
       return await serveProcesses(context, layout, cluster, lessons);
     } finally {
@@ -138,11 +167,12 @@ async function runProcesses(context: CommandContext, lessons?: LessonHost): Prom
 }
 
 async function serveProcesses(
-  { output, signal }: CommandContext,
+  context: CommandContext,
   layout: DevLayout,
   { nodes, network }: DevProcesses,
   lessons?: LessonHost,
 ): Promise<number> {
+  const { output, signal } = context;
   const startMs = performance.now();
   const ready = Promise.all(nodes.map((node) => node.ready(readyTimeoutMs))).then(
     () => 'ready' as const,
@@ -154,7 +184,7 @@ async function serveProcesses(
     brokers: layout.nodes.map((node) => node.grpc),
     lessons,
   });
-  printBanner(output, {
+  printBanner(context, {
     consoleUrl: proxy.address,
     brokers: layout.nodes.map((node) => node.grpc),
     ms: performance.now() - startMs,
@@ -210,7 +240,8 @@ interface Banner {
   readonly ms: number;
 }
 
-function printBanner(output: Output, { consoleUrl, brokers, ms }: Banner): void {
+function printBanner(context: CommandContext, { consoleUrl, brokers, ms }: Banner): void {
+  const { output } = context;
   // Naming several nodes keeps the commands working after one is killed.
   const named = brokers.slice(0, defaultBrokers.length);
   const isDefault = named.every((address, index) => address === defaultBrokers[index]);
@@ -220,6 +251,9 @@ function printBanner(output: Output, { consoleUrl, brokers, ms }: Banner): void 
   output.print(
     `           ${brokers.length === 1 ? 'one node is' : `${brokers.length} nodes are`} ready after ${(ms / 1000).toFixed(1)} s`,
   );
+  const preset = (context.option('network') ?? 'local') as NetworkPreset;
+  if (hasNetwork(context)) output.print(`Network    ${preset}: ${networkPresets[preset].summary}`);
+  for (const link of context.options('link')) output.print(`           with the link ${link}`);
   output.print('');
   output.print('Try, in another terminal:');
   output.print(`  npx highwater topic create orders --partitions 3 --if-not-exists${brokersFlag}`);
@@ -236,11 +270,28 @@ async function firstPort(context: CommandContext, directory: string | undefined)
   const text = context.option('port');
   if (text === undefined) return defaultClientPort;
   const port = parseBoundedInteger(text, '--port', 65_535);
-  await requirePort(directory, port, {
-    count: nodeCount(context),
-    hasProxies: context.has('processes'),
-  });
+  await requirePort(directory, port, { count: nodeCount(context) });
   return port;
+}
+
+function hasNetwork(context: CommandContext): boolean {
+  return context.has('network') || context.has('link');
+}
+
+/** Checks the network before anything is written. */
+function readNetwork(
+  context: CommandContext,
+  directory: string | undefined,
+): NetworkDescription | undefined {
+  if (!hasNetwork(context)) return undefined;
+  const count = devNodeCount(directory, nodeCount(context));
+  try {
+    const description = parseNetwork(context.option('network'), context.options('link'));
+    void new Network(description, count);
+    return description;
+  } catch (caught) {
+    throw new UsageError(HighwaterError.from(caught).message);
+  }
 }
 
 function nodeCount(context: CommandContext): number | undefined {
@@ -253,45 +304,34 @@ function nodeCount(context: CommandContext): number | undefined {
 /** The nodes of `dev --processes`. They exit when this process does. */
 interface DevProcesses {
   readonly nodes: readonly ProcessNode[];
-  /** Undefined if the layout has no proxies. */
-  readonly network: FaultProxy | undefined;
+  readonly network: ProcessNetwork;
   /** Shuts the nodes down cleanly, killing any that take too long. */
   stop(): Promise<void>;
 }
 
 const shutdownTimeoutMs = 20_000;
 
-async function startProcesses(layout: DevLayout, directory: string): Promise<DevProcesses> {
-  const network = layout.hasProxies ? new FaultProxy() : undefined;
-  try {
-    for (const node of layout.nodes)
-      await network?.proxyPeers(
-        node.id,
-        parseAddress(node.peerAdvertised).port,
-        parseAddress(node.peer).port,
-      );
-  } catch (caught) {
-    await network?.close();
-    throw caught;
-  }
-  const nodes = layout.nodes.map((node) => createNode(layout, node, directory));
+function startProcesses(
+  layout: DevLayout,
+  directory: string,
+  description: NetworkDescription | undefined,
+): DevProcesses {
+  const network = new ProcessNetwork(description, layout.nodes.length);
+  const nodes = layout.nodes.map(
+    (node) =>
+      new ProcessNode({
+        id: node.id,
+        settings: devSettings(layout, node),
+        logPath: join(directory, `node-${node.id}.log`),
+        network,
+      }),
+  );
   for (const node of nodes) node.start();
   return { nodes, network, stop: () => stopAll(nodes, network) };
 }
 
-function createNode(layout: DevLayout, node: DevNode, directory: string): ProcessNode {
-  return new ProcessNode({
-    id: node.id,
-    settings: devSettings(layout, node),
-    logPath: join(directory, `node-${node.id}.log`),
-  });
-}
-
-async function stopAll(
-  nodes: readonly ProcessNode[],
-  network: FaultProxy | undefined,
-): Promise<void> {
-  network?.heal();
+async function stopAll(nodes: readonly ProcessNode[], network: Network): Promise<void> {
+  network.healAll();
   // A stopped process does not handle SIGTERM.
   for (const node of nodes) node.resume();
   const killTimer = setTimeout(() => {
@@ -299,5 +339,4 @@ async function stopAll(
   }, shutdownTimeoutMs);
   await Promise.all(nodes.map((node) => node.close('SIGTERM')));
   clearTimeout(killTimer);
-  await network?.close();
 }

@@ -18,21 +18,18 @@ export interface DevNode {
   readonly grpc: string;
   readonly peer: string;
   readonly http: string;
-  /** The address that other nodes dial: that of a fault proxy, or else `peer`. */
-  readonly peerAdvertised: string;
 }
 
 export interface DevLayout {
   readonly nodes: readonly DevNode[];
   readonly quorum: string;
-  /** Nodes reach each other through proxies. */
-  readonly hasProxies: boolean;
   /** Port of the cluster-wide web console. */
   readonly consolePort: number;
 }
 
 /**
- * `ports` lists each node's client, peer and HTTP ports, then any proxy ports, then the console's.
+ * `ports` lists each node's client, peer and HTTP ports, then the console's. With `--processes`,
+ * version 0.1.0 put one more for each node before the console's, and those are the peer ports.
  */
 interface SavedLayout {
   readonly nodes: number;
@@ -43,10 +40,10 @@ export interface DevLayoutOptions {
   readonly count: number | undefined;
   /** First of a range of ports to use if it is free. By default, any free ports. */
   readonly port?: number;
-  readonly hasProxies?: boolean;
 }
 
 const layoutFile = 'cluster.json';
+const defaultNodeCount = 3;
 
 /** The port that CLI commands connect to by default. */
 export const defaultClientPort = 9092;
@@ -57,7 +54,7 @@ export async function devLayout(directory: string, options: DevLayoutOptions): P
   await checkDataFormat(nodeFileSystem({}), directory);
   const path = join(directory, layoutFile);
   if (existsSync(path)) return readLayout(path, directory, count);
-  const nodes = count ?? 3;
+  const nodes = count ?? defaultNodeCount;
   const ports = await freePorts(portCount(options), port);
   await makeDirectories(directory);
   // Write atomically. The rename becomes durable when the first node starts in this directory.
@@ -67,8 +64,15 @@ export async function devLayout(directory: string, options: DevLayoutOptions): P
   return expandLayout(directory, { nodes, ports });
 }
 
-function portCount({ count = 3, hasProxies = false }: DevLayoutOptions): number {
-  return count * (hasProxies ? 4 : 3) + 1;
+/** The number of nodes that `devLayout` will return. It writes nothing. */
+export function devNodeCount(directory: string | undefined, count: number | undefined): number {
+  if (directory === undefined || !existsSync(join(directory, layoutFile)))
+    return count ?? defaultNodeCount;
+  return readLayout(join(directory, layoutFile), directory, count).nodes.length;
+}
+
+function portCount({ count = defaultNodeCount }: DevLayoutOptions): number {
+  return count * 3 + 1;
 }
 
 /** Throws unless the cluster can start at exactly `port`. `devLayout` would fall back to others. */
@@ -122,18 +126,16 @@ function isSavedLayout(value: unknown): value is SavedLayout {
 
 function expandLayout(directory: string, { nodes: count, ports }: SavedLayout): DevLayout {
   const address = (index: number): string => `127.0.0.1:${ports[index] ?? 0}`;
-  // Three ports per node, a fourth if there are proxies, and one for the console.
-  const hasProxies = ports.length === count * 4 + 1;
+  const hasOldPeerPorts = ports.length === count * 4 + 1;
   const nodes = Array.from({ length: count }, (_, index) => ({
     id: index + 1,
     data: join(directory, `node-${index + 1}`),
     grpc: address(index * 3),
-    peer: address(index * 3 + 1),
+    peer: address(hasOldPeerPorts ? count * 3 + index : index * 3 + 1),
     http: address(index * 3 + 2),
-    peerAdvertised: address(hasProxies ? count * 3 + index : index * 3 + 1),
   }));
-  const quorum = nodes.map((node) => `${node.id}@${node.peerAdvertised}`).join(',');
-  return { nodes, quorum, hasProxies, consolePort: ports[count * (hasProxies ? 4 : 3)] ?? 0 };
+  const quorum = nodes.map((node) => `${node.id}@${node.peer}`).join(',');
+  return { nodes, quorum, consolePort: ports.at(-1) ?? 0 };
 }
 
 /** The `highwater server` settings of one node. */
@@ -144,7 +146,6 @@ export function devSettings(layout: DevLayout, node: DevNode): ReadonlyMap<strin
     ['quorum', layout.quorum],
     ['listen', node.grpc],
     ['peer-listen', node.peer],
-    ['advertised-peer-listen', node.peerAdvertised],
     ['http-listen', node.http],
     ['auto-create-topics', 'on'],
     ['remote-storage', pathToFileURL(join(node.data, '../remote-storage')).href],

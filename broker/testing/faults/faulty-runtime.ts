@@ -1,4 +1,5 @@
 /** A `NodeRuntime` that lets an unmodified in-process node be paused, isolated, slowed and killed. */
+import { Network } from '../../../proto/model/network.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
@@ -9,6 +10,7 @@ import {
   type NodeRuntime,
   type ProcessRuntime,
 } from '../../main/node-runtime.ts';
+import { withClientRelay } from './client-relay.ts';
 import { GatedNetwork } from './gated-network.ts';
 import { gatedRpcServer } from './gated-rpc-server.ts';
 import { InputGate } from './input-gate.ts';
@@ -27,14 +29,17 @@ export interface FaultInjector {
   afterKill(): Promise<void>;
 }
 
-export function createFaultyRuntime(config: NodeConfig): {
+export function createFaultyRuntime(
+  config: NodeConfig,
+  links = new Network('local', 0, 'if-described'),
+): {
   readonly runtime: NodeRuntime;
   readonly faults: FaultInjector;
 } {
   const clock = new PausableClock(nodeClock);
   const base = createNodeRuntime(config, process.env, clock);
   const gate = new InputGate(nodeClock);
-  const network = new GatedNetwork(base.network, gate, nodeClock);
+  const network = new GatedNetwork(base, gate, links, config.nodeId);
   const files = new KillableFileSystem(base.fileSystem);
   const servers = new Set<ReturnType<ProcessRuntime['createRpcServer']>>();
   const isolate = (isIsolated: boolean): void => {
@@ -48,7 +53,7 @@ export function createFaultyRuntime(config: NodeConfig): {
     createRpcServer(isReady, identify) {
       const server = base.createRpcServer(isReady, identify);
       servers.add(server);
-      return gatedRpcServer(server, gate);
+      return gatedRpcServer(withClientRelay(server, links, config.nodeId), gate);
     },
   };
   const faults: FaultInjector = {

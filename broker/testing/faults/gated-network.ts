@@ -1,29 +1,37 @@
 /**
- * Wraps a node's peer network so that incoming data passes through its `InputGate` and the node can
- * be isolated. It keeps the `Wire` contract: no handler is called after `onClose`, `destroy` or
- * `end`.
+ * Wraps a node's peer connections, so that what they receive passes through the test network and
+ * then through the node's `InputGate`, and so that the node can be isolated. It keeps the `Wire`
+ * contract: no handler is called after `onClose`, `destroy` or `end`.
  */
+import { readHello } from '../../../proto/link/hello.ts';
 import type { Wire, WireHandlers, WireNetwork } from '../../../proto/link/wire.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
+import type { Network } from '../../../proto/model/network.ts';
+import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import type { NodeRuntime } from '../../main/node-runtime.ts';
+import { DelayLine } from './delay-line.ts';
 import type { InputGate } from './input-gate.ts';
 
 const isolatedDetail = 'this node is isolated by an injected network fault';
 
 export class GatedNetwork implements WireNetwork {
-  readonly #network: WireNetwork;
-  readonly #gate: InputGate;
-  readonly #clock: Clock;
+  readonly #inner: WireNetwork;
+  readonly #surroundings: Surroundings;
   readonly #open = new Set<GatedWire>();
   #isIsolated = false;
 
-  constructor(network: WireNetwork, gate: InputGate, clock: Clock) {
-    this.#network = network;
-    this.#gate = gate;
-    this.#clock = clock;
+  constructor(runtime: NodeRuntime, gate: InputGate, network: Network, node: number) {
+    this.#inner = runtime.network;
+    this.#surroundings = {
+      gate,
+      // One for TCP, and one more for TLS 1.3.
+      connectRoundTrips: runtime.certificates?.current.ca === undefined ? 1 : 2,
+      openLine: (peer, onReset) => new DelayLine(network, [peer, node], nodeClock, onReset),
+      onClosed: (wire) => this.#open.delete(wire),
+    };
   }
 
   listen: WireNetwork['listen'] = (host, port, accept) =>
-    this.#network.listen(host, port, (wire) => {
+    this.#inner.listen(host, port, (wire) => {
       if (this.#isIsolated) {
         wire.destroy();
         return noopHandlers;
@@ -36,36 +44,48 @@ export class GatedNetwork implements WireNetwork {
   dial: WireNetwork['dial'] = (to, handlers) => {
     const gated = this.#wrap();
     if (!this.#isIsolated) {
-      gated.attach(this.#network.dial(to, gated.handlers), handlers);
+      gated.attach(this.#inner.dial(to, gated.handlers), handlers);
+      // Even a refusal takes a round trip.
+      gated.identify(to.nodeId).putHandshake(1);
       return gated;
     }
     gated.attach(disconnectedWire, handlers);
-    this.#clock.soon(() => gated.handlers.onClose('unreachable', isolatedDetail));
+    nodeClock.soon(() => gated.handlers.onClose('unreachable', isolatedDetail));
     return gated;
   };
 
   /** While isolated, existing links are destroyed and new ones fail. */
   isolate(isIsolated: boolean): void {
     this.#isIsolated = isIsolated;
-    if (isIsolated) for (const wire of [...this.#open]) wire.sever();
+    if (isIsolated) for (const wire of [...this.#open]) wire.sever(isolatedDetail);
   }
 
   #wrap(): GatedWire {
-    const wire: GatedWire = new GatedWire(this.#gate, () => this.#open.delete(wire));
+    const wire = new GatedWire(this.#surroundings);
     this.#open.add(wire);
     return wire;
   }
 }
 
+/** What all wires of a node share. */
+interface Surroundings {
+  readonly gate: InputGate;
+  readonly connectRoundTrips: number;
+  openLine(peer: number, onReset: () => void): DelayLine;
+  onClosed(wire: GatedWire): void;
+}
+
 class GatedWire implements Wire {
+  readonly #surroundings: Surroundings;
   readonly #gate: InputGate;
-  readonly #onClosed: () => void;
   #wire: Wire = disconnectedWire;
   #inner: WireHandlers | undefined;
+  /** Undefined until the peer is known. That of an inbound wire names itself in its hello. */
+  #line: DelayLine | undefined;
 
-  constructor(gate: InputGate, onClosed: () => void) {
-    this.#gate = gate;
-    this.#onClosed = onClosed;
+  constructor(surroundings: Surroundings) {
+    this.#surroundings = surroundings;
+    this.#gate = surroundings.gate;
   }
 
   /** Sets the underlying wire and the node's handlers for it. */
@@ -74,24 +94,34 @@ class GatedWire implements Wire {
     this.#inner = inner;
   }
 
+  identify(peer: number): DelayLine {
+    const onReset = (): void => this.sever('connection reset by an injected network fault');
+    this.#line = this.#surroundings.openLine(peer, onReset);
+    return this.#line;
+  }
+
   get remote(): string {
     return this.#wire.remote;
   }
 
   readonly handlers: WireHandlers = {
-    onOpen: () => this.#gate.pass(() => this.#inner?.onOpen()),
-    onBytes: (chunk) => {
-      if (this.#gate.isOpen) this.#inner?.onBytes(chunk);
-      else this.#deliverLater(Buffer.from(chunk));
+    onOpen: () => {
+      this.#line?.putHandshake(this.#surroundings.connectRoundTrips);
+      this.#receiveEvent(() => this.#inner?.onOpen());
     },
-    space: () => (this.#gate.isOpen ? this.#inner?.space() : undefined),
-    onFilled: (count) => this.#inner?.onFilled(count),
-    onClose: (reason, detail) =>
-      this.#gate.pass(() => {
-        const inner = this.#inner;
-        this.#detach();
-        inner?.onClose(reason, detail);
-      }),
+    onBytes: (chunk) => {
+      const result = this.#line === undefined ? readHello(chunk) : undefined;
+      if (result?.kind === 'hello') this.identify(result.hello.identity.nodeId);
+      if (!this.#isDirect) return this.#receiveLater(Buffer.from(chunk));
+      this.#line?.count(chunk.length);
+      this.#inner?.onBytes(chunk);
+    },
+    space: () => (this.#isDirect ? this.#inner?.space() : undefined),
+    onFilled: (count) => {
+      this.#line?.count(count);
+      this.#inner?.onFilled(count);
+    },
+    onClose: (reason, detail) => this.#receiveEvent(() => this.#onClose(reason, detail)),
   };
 
   write(parts: readonly Uint8Array[], written: () => void): void {
@@ -112,19 +142,38 @@ class GatedWire implements Wire {
     this.#wire.destroy();
   }
 
-  /** Closes the link and notifies both sides. */
-  sever(): void {
+  /** Closes the link, drops what is on its way to this node, and notifies both sides. */
+  sever(detail: string): void {
     this.#wire.destroy();
-    this.handlers.onClose('closed', isolatedDetail);
+    this.#line?.close();
+    this.#gate.pass(() => this.#onClose('closed', detail));
   }
 
-  #deliverLater(copy: Buffer): void {
-    this.#gate.pass(() => this.#inner?.onBytes(copy));
+  get #isDirect(): boolean {
+    return this.#gate.isOpen && this.#line?.isDirect !== false;
+  }
+
+  #receiveLater(copy: Buffer): void {
+    const deliver = (bytes: Buffer): void => this.#gate.pass(() => this.#inner?.onBytes(bytes));
+    if (this.#line === undefined) deliver(copy);
+    else this.#line.putBytes(copy, deliver);
+  }
+
+  #receiveEvent(deliver: () => void): void {
+    if (this.#line === undefined) this.#gate.pass(deliver);
+    else this.#line.putEvent(() => this.#gate.pass(deliver));
+  }
+
+  #onClose(...cause: Parameters<WireHandlers['onClose']>): void {
+    const inner = this.#inner;
+    this.#detach();
+    inner?.onClose(...cause);
   }
 
   #detach(): void {
     this.#inner = undefined;
-    this.#onClosed();
+    this.#line?.close();
+    this.#surroundings.onClosed(this);
   }
 }
 

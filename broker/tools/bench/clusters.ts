@@ -12,7 +12,6 @@ import {
 import { createTopicsApi, deleteTopicsApi } from '../../../proto/kafka/messages/admin.ts';
 import { describeClientQuotasApi } from '../../../proto/kafka/messages/security.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { isLoopback, parseHostPort } from '../../../proto/model/host-port.ts';
 import { listenForAbort, throwIfAborted } from '../../../proto/runtime/abort.ts';
 import { until } from '../../testing/cluster-view.ts';
 import type { ClusterFacts, Scenario } from './result.ts';
@@ -65,13 +64,6 @@ export async function highwaterCluster(
   { protocol, isStartedByBench }: Pick<ClusterFacts, 'protocol' | 'isStartedByBench'>,
 ): Promise<BenchCluster> {
   const brokers = (await admin.describeCluster()).brokers.filter(({ state }) => state === 'active');
-  // A principal that may not read the settings is not on a development cluster.
-  const details = await admin.describeBroker(brokers[0]?.nodeId ?? 1).catch(() => undefined);
-  const [bound, advertised] = ['peer-listen', 'advertised-peer-listen'].map((name) =>
-    parseHostPort(details?.settings.find((setting) => setting.name === name)?.value ?? ''),
-  );
-  const hasFaultProxy =
-    advertised !== undefined && isLoopback(advertised.host) && advertised.port !== bound?.port;
   const quotas = await admin.quotas.list().catch(() => []);
   const describeReplicas = async (topic: string): Promise<ReplicaState> => {
     const { partitions } = await admin.describeTopic(topic);
@@ -87,7 +79,6 @@ export async function highwaterCluster(
       brokerCount: brokers.length,
       protocol,
       isStartedByBench,
-      hasFaultProxy,
       hasQuotas: quotas.length > 0,
     },
     connection:
@@ -136,7 +127,6 @@ export async function kafkaCluster(
       brokerCount,
       protocol: 'kafka',
       isStartedByBench: false,
-      hasFaultProxy: false,
       hasQuotas,
     },
     connection: { protocol: 'kafka', options },

@@ -1,4 +1,4 @@
-/** The cluster that `highwater bench` starts for itself. Its nodes talk directly, with no proxy. */
+/** The cluster that `highwater bench` starts for itself. */
 import { rmSync } from 'node:fs';
 import { mkdir, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';

@@ -39,8 +39,6 @@ export interface ClusterFacts {
   readonly brokerCount: number;
   readonly protocol: 'grpc' | 'kafka';
   readonly isStartedByBench: boolean;
-  /** Whether its nodes replicate through the proxy that `highwater dev` uses to inject faults. */
-  readonly hasFaultProxy: boolean;
   /** False also if the principal may not list them. */
   readonly hasQuotas: boolean;
 }

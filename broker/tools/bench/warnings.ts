@@ -29,10 +29,6 @@ export function findWarnings(run: Run): string[] {
 
 function setUpWarnings({ clusters, machine, settings }: Run): string[] {
   const candidates: [applies: boolean | undefined, text: string][] = [
-    [
-      clusters.some(({ hasFaultProxy }) => hasFaultProxy),
-      'Replication passed through the fault proxy of the development cluster, which takes about as much CPU as a node. Use --own-cluster to measure without it.',
-    ],
     ...clusters.map(({ name, brokerCount }): [boolean, string] => [
       brokerCount < 3,
       `${name} has only ${plural(brokerCount, 'live broker')}, so the figures do not show the cost of three replicas. Start any node that is down, or use --own-cluster.`,

@@ -4,7 +4,7 @@
  */
 
 import { packageVersion } from '../../../proto/runtime/node/package-files.ts';
-import { commands } from './commands.ts';
+import { commands, testServer } from './commands.ts';
 import { checkNodeVersion } from './node-version.ts';
 
 const versionError = checkNodeVersion(process.versions.node);
@@ -49,7 +49,9 @@ process.channel?.unref();
 // A closed pipe emits an error event, which would crash the process if it were unhandled.
 for (const stream of [process.stdout, process.stderr]) stream.on('error', () => undefined);
 
-process.exitCode = await runCommandLine(process.argv.slice(2), commands, {
+const isTestServer = process.send !== undefined && process.argv[2] === testServer.name;
+const available = isTestServer ? [testServer] : commands;
+process.exitCode = await runCommandLine(process.argv.slice(2), available, {
   out: process.stdout,
   err: process.stderr,
   isInteractive: process.stderr.isTTY && (await import('node:tty')).isatty(0),

@@ -14,6 +14,17 @@ function commandsIn<Key extends string>(
   });
 }
 
+/** Only the parent process of a test cluster can run this, because it needs an IPC channel. */
+export const testServer: LazyCommand = {
+  name: 'test-server',
+  summary: 'Run one node on the test network of its parent process.',
+  async load() {
+    const { runServer, serverCommand } = await compileEagerly(() => import('./server-command.ts'));
+    const { joinParentNetwork } = await import('../../testing/faults/process-network.ts');
+    return { ...serverCommand, run: (context) => runServer(context, joinParentNetwork) };
+  },
+};
+
 export const commands: readonly LazyCommand[] = [
   {
     name: 'dev',

@@ -3,6 +3,7 @@ import type { Command } from '../../../client/cli/command.ts';
 import { runCommandLine } from '../../../client/cli/command-line.ts';
 import { loadConfig } from '../../main/config.ts';
 import { createNodeRuntime } from '../../main/node-runtime.ts';
+import { joinParentNetwork } from '../../testing/faults/process-network.ts';
 import { NodeReporter } from '../demo/node-reporter.ts';
 import { serve, serverCommand } from './server-command.ts';
 
@@ -18,7 +19,9 @@ const server: Command = {
     const config = loadConfig(context);
     const reporter = new NodeReporter();
     const runtime = reporter.instrument(createNodeRuntime(config, context.environment));
-    return serve(config, runtime, context, (node) => reporter.watch(node));
+    return serve(config, joinParentNetwork(runtime, config.nodeId), context, (node) =>
+      reporter.watch(node),
+    );
   },
 };
 process.exit(

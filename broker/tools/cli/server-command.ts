@@ -48,24 +48,30 @@ export const serverCommand: Command = {
     'highwater server --config /etc/highwater/highwater.json',
     'highwater server --node-id 2 --quorum 1@a:9093,2@b:9093,3@c:9093 --listen b:9092 --peer-listen b:9093 --tls-cert b.pem --tls-key b.key --tls-ca ca.pem --tokens-file tokens',
   ],
-  async run(context) {
-    const inherited = inheritedSettings(context.environment);
-    const settings = inherited ?? loadSettings(context);
-    const config = parseSettings(settings);
-    const runtime = createNodeRuntime(config, context.environment);
-    const stopReloading = scheduleReloads(runtime);
-    try {
-      if (inherited !== undefined)
-        return await serve(config, runtime, context, answerSupervisor).catch(reportStartFailure);
-      await checkDataFormat(runtime.fileSystem, runtime.absolutePath(config.dataDirectory));
-      await rejectOrphanedShards(runtime.fileSystem, config);
-      if (config.shards === 0) return await serve(config, runtime, context);
-      return await supervise(config, planShards(settings), runtime, context);
-    } finally {
-      stopReloading();
-    }
-  },
+  run: (context) => runServer(context),
 };
+
+/** `customize` replaces parts of the runtime of a node that is not a shard. */
+export async function runServer(
+  context: CommandContext,
+  customize = (runtime: NodeRuntime, _node: number): NodeRuntime => runtime,
+): Promise<number> {
+  const inherited = inheritedSettings(context.environment);
+  const settings = inherited ?? loadSettings(context);
+  const config = parseSettings(settings);
+  const runtime = createNodeRuntime(config, context.environment);
+  const stopReloading = scheduleReloads(runtime);
+  try {
+    if (inherited !== undefined)
+      return await serve(config, runtime, context, answerSupervisor).catch(reportStartFailure);
+    await checkDataFormat(runtime.fileSystem, runtime.absolutePath(config.dataDirectory));
+    await rejectOrphanedShards(runtime.fileSystem, config);
+    if (config.shards === 0) return await serve(config, customize(runtime, config.nodeId), context);
+    return await supervise(config, planShards(settings), runtime, context);
+  } finally {
+    stopReloading();
+  }
+}
 
 /** Polling lets a tool rotate certificates or tokens without signalling this process. */
 const reloadIntervalMs = 60_000;

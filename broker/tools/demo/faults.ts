@@ -23,9 +23,11 @@ export class Faults {
 
   /** Also discards what the nodes had sent but not delivered, as a machine crash would. */
   async kill(...nodes: readonly number[]): Promise<void> {
+    // The nodes' byte counts would die with them.
+    await this.#processes.network.sync();
     this.#record(nodes, 'killed', `${subject(nodes)} killed with SIGKILL.`);
     await Promise.all(nodes.map((id) => this.#processes.node(id).kill('SIGKILL')));
-    for (const id of nodes) this.#processes.network.drop(id);
+    this.#processes.network.reset(nodes, 'nodes');
   }
 
   async shutDown(node: number): Promise<void> {
@@ -67,16 +69,17 @@ export class Faults {
   }
 
   /** Cuts the node's links to `peers`, by default all other nodes. Clients can still reach it. */
-  isolate(
+  async isolate(
     node: number,
     peers = this.#processes.nodes.map(({ id }) => id).filter((id) => id !== node),
-  ): void {
+  ): Promise<void> {
     this.#record(
       [node],
       'isolated',
       `Node ${node} is cut off from ${formatNodes(peers)}. Clients can still reach it.`,
     );
-    this.#processes.network.isolate(node, peers);
+    this.#processes.network.cutBoth(node, peers);
+    await this.#processes.network.sync();
   }
 
   throttle(leader: number, follower: number, bytesPerSecond: number): void {
@@ -88,13 +91,14 @@ export class Faults {
     this.#processes.network.slow(leader, follower, bytesPerSecond);
   }
 
-  blockReplication(leader: number, followers: readonly number[]): void {
+  async blockReplication(leader: number, followers: readonly number[]): Promise<void> {
     this.#record(
       followers,
       'cut off',
       `Replication from node ${leader} to ${formatNodes(followers)} is blocked.`,
     );
-    for (const id of followers) this.#processes.network.hold(leader, id);
+    this.#processes.network.cut(leader, followers);
+    await this.#processes.network.sync();
   }
 
   healNetwork(): void {
@@ -111,7 +115,7 @@ export class Faults {
         ? `Replication to ${formatNodes(nodes)} is no longer throttled.`
         : 'The links between the nodes work again.',
     );
-    this.#processes.network.heal();
+    this.#processes.network.healAll();
   }
 
   /** Delays every flush of the node's logs. */

@@ -50,7 +50,9 @@ export class NodeReporter {
 
   /** Returns a runtime whose log is reported, and whose disk the lesson can slow down. */
   instrument(runtime: NodeRuntime): NodeRuntime {
-    process.on('message', ({ flushDelayMs }: DiskCommand) => (this.#flushDelayMs = flushDelayMs));
+    process.on('message', ({ flushDelayMs }: Partial<DiskCommand>) => {
+      this.#flushDelayMs = flushDelayMs ?? this.#flushDelayMs;
+    });
     const fileSystem = withOverrides<FileSystem>(runtime.fileSystem, {
       open: async (path, mode) => this.#instrumentFile(await runtime.fileSystem.open(path, mode)),
     });

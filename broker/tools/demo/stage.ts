@@ -33,10 +33,7 @@ export interface StageOptions {
 }
 
 export interface LessonClusterOptions
-  extends Pick<
-    ProcessClusterOptions,
-    'nodes' | 'controllers' | 'settings' | 'hasProxies' | 'hasClientProxies'
-  > {
+  extends Pick<ProcessClusterOptions, 'nodes' | 'controllers' | 'settings' | 'network'> {
   /** Labels the cluster in the narration, for lessons that start several. */
   readonly label?: string;
 }
@@ -124,6 +121,7 @@ export class Stage implements AsyncDisposable {
     process.once('exit', cleanUpNow);
     const starting = ProcessCluster.start({
       nodes: 3,
+      network: 'local',
       ...options,
       directory,
       program: packagePath('dist/broker/tools/cli/lesson-node.js'),

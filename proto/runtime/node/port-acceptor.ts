@@ -90,7 +90,7 @@ export class PortAcceptor {
   /** While set, resets all connections. A graceful close would make calls look deliberately ended. */
   setUnreachable(isUnreachable: boolean): void {
     this.#isUnreachable = isUnreachable;
-    if (isUnreachable) for (const socket of this.#sockets) reset(socket);
+    if (isUnreachable) for (const socket of this.#sockets) resetSocket(socket);
   }
 
   /** Stops listening. Resolves when all connections have closed. */
@@ -120,7 +120,7 @@ export class PortAcceptor {
     this.#sockets.add(socket);
     socket.once('close', () => this.#sockets.delete(socket));
     socket.on('error', () => socket.destroy());
-    if (this.#isUnreachable) reset(socket);
+    if (this.#isUnreachable) resetSocket(socket);
     else if (this.#tlsServer === undefined) this.#peek(socket);
     else this.#tlsServer.emit('connection', socket);
   }
@@ -193,7 +193,7 @@ export class PortAcceptor {
 }
 
 /** The operating system cannot reset a socket that is already shutting down. */
-function reset(socket: Socket): void {
+export function resetSocket(socket: Socket): void {
   if (socket.writable) socket.resetAndDestroy();
   else socket.destroy();
 }

@@ -130,7 +130,7 @@ export async function replaceDisk(context: FaultContext): Promise<void> {
   if (isSudden) await killHard(context, node.id);
   await removeVoter(client, node.id);
   if (!isSudden) await node.kill('SIGTERM');
-  context.cluster.network.drop(node.id);
+  context.cluster.network.reset(node.id, 'nodes');
   rmSync(node.data, { recursive: true, force: true });
   stats.filesCorrupted++;
   await sleep(context.durationMs);

@@ -49,7 +49,7 @@ export async function failingDisk(context: FaultContext): Promise<void> {
   ]);
   if (!hasExited) return;
   stats.diskExits++;
-  cluster.network.drop(node.id);
+  cluster.network.reset(node.id, 'nodes');
   node.start();
 }
 

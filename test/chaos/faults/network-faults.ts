@@ -2,42 +2,36 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type FaultContext, othersThan } from './fault.ts';
 
-export async function isolate({ cluster, node, durationMs }: FaultContext): Promise<void> {
-  cluster.network.isolate(node, othersThan(cluster, node));
-  await sleep(durationMs);
-  cluster.network.heal();
+export function isolate(context: FaultContext): Promise<void> {
+  context.cluster.network.cutBoth(context.node, 'nodes');
+  return healLater(context);
 }
 
 /** Blocks all traffic from the node. */
 export function mute(context: FaultContext): Promise<void> {
-  return oneWay(context, (node, other) => [node, other]);
+  context.cluster.network.cut(context.node, 'nodes');
+  return healLater(context);
 }
 
 /** Blocks all traffic to the node. */
 export function deafen(context: FaultContext): Promise<void> {
-  return oneWay(context, (node, other) => [other, node]);
-}
-
-async function oneWay(
-  { cluster, node, durationMs }: FaultContext,
-  direction: (node: number, other: number) => readonly [number, number],
-): Promise<void> {
-  for (const other of othersThan(cluster, node)) cluster.network.hold(...direction(node, other));
-  await sleep(durationMs);
-  cluster.network.heal();
+  context.cluster.network.cut('nodes', context.node);
+  return healLater(context);
 }
 
 /** Partitions two nodes from each other while the rest can still reach both. */
-export async function bridge({ cluster, node, durationMs }: FaultContext): Promise<void> {
-  const [first = 1, second = 2] = othersThan(cluster, node);
-  cluster.network.hold(first, second);
-  cluster.network.hold(second, first);
-  await sleep(durationMs);
-  cluster.network.heal();
+export function bridge(context: FaultContext): Promise<void> {
+  const [first = 1, second = 2] = othersThan(context.cluster, context.node);
+  context.cluster.network.cutBoth(first, second);
+  return healLater(context);
 }
 
-export async function slowLinks({ cluster, node, durationMs }: FaultContext): Promise<void> {
-  for (const other of othersThan(cluster, node)) cluster.network.slow(other, node, 20_000);
+export function slowLinks(context: FaultContext): Promise<void> {
+  context.cluster.network.slow('nodes', context.node, '20KB/s');
+  return healLater(context);
+}
+
+async function healLater({ cluster, durationMs }: FaultContext): Promise<void> {
   await sleep(durationMs);
-  cluster.network.heal();
+  cluster.network.healAll();
 }

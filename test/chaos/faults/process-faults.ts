@@ -6,7 +6,7 @@ import { type FaultContext, recoveryTimeoutMs, waitUntilHealthy } from './fault.
 /** Sends SIGKILL. On the lossy disk this also discards unflushed data. */
 export async function killHard({ cluster, stats }: FaultContext, node: number): Promise<void> {
   await cluster.node(node).kill('SIGKILL');
-  cluster.network.drop(node);
+  cluster.network.reset(node, 'nodes');
   stats.kills++;
 }
 

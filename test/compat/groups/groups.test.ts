@@ -15,7 +15,7 @@ let cluster: ProcessCluster;
 let client: Client;
 
 beforeAll(async () => {
-  cluster = await ProcessCluster.start({ nodes: nodes.length, hasProxies: true });
+  cluster = await ProcessCluster.start({ nodes: nodes.length, network: 'local' });
   client = await connect({ brokers: cluster.brokers });
 });
 afterAll(async () => {
@@ -178,14 +178,14 @@ describe('librdkafka', () => {
       await using majority = await connect({
         brokers: others.map((node) => cluster.node(node).grpc),
       });
-      cluster.network.isolate(leader, others);
+      cluster.network.cutBoth(leader, others);
       await expect
         .poll(async () => (await coordinatorOf(topic, majority)).leader, patience)
         .toBeOneOf(others);
       // The second one changes the assignment while the first one's request is unanswered.
       for (let partition = 1; partition <= added; partition++)
         await members.assign('reader', partition);
-      cluster.network.heal();
+      cluster.network.healAll();
       await expect.poll(() => members.values, patience).toHaveLength(added + 1);
     },
   );

@@ -2,6 +2,7 @@
 
 import { loadConfig } from '../../../broker/main/config.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
+import { joinParentNetwork } from '../../../broker/testing/faults/process-network.ts';
 import { serve, serverCommand } from '../../../broker/tools/cli/server-command.ts';
 import type { Command } from '../../../client/cli/command.ts';
 import { runCommandLine } from '../../../client/cli/command-line.ts';
@@ -22,7 +23,7 @@ export async function runLossyServer(
       const config = loadConfig(context);
       const real = createNodeRuntime(config, process.env);
       const lossy = {
-        ...real,
+        ...joinParentNetwork(real, config.nodeId),
         fileSystem: new LossyFileSystem(real.fileSystem),
         keyValue: lossyKeyValueOpener(real.keyValue),
       };

@@ -29,7 +29,7 @@ export const acksLesson: Lesson = {
     'Choose the acks level by what you can afford to lose. The cost is waiting for the slowest replica that the level requires.',
   async play(stage) {
     const { story } = stage;
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     const { client, faults } = cluster;
     await client.admin.createTopic({ name: topic, assignment: levels.map(() => [1, 2, 3]) });
     for (const partition of levels.keys()) await waitForLeader(client, { topic, partition }, 3);
@@ -64,7 +64,7 @@ export const acksLesson: Lesson = {
     story.chapter(
       `The leader is cut off from the other nodes, and crashes ${isolatedMs} ms later.`,
     );
-    faults.isolate(1);
+    await faults.isolate(1);
     await new Promise((resolve) => setTimeout(resolve, isolatedMs));
     await faults.kill(1);
     faults.healNetwork();

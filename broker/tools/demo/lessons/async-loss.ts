@@ -22,7 +22,7 @@ export const asyncLossLesson: Lesson = {
   takeaway:
     'An acks=leader record can be lost with the leader alone. A semi-sync record is lost only if all the replicas that stored it lose their data, and then the partition waits for an operator instead of hiding the loss.',
   async play(stage) {
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     await crashIsolatedLeader(stage, cluster);
     await loseTwoReplicas(stage, cluster);
   },
@@ -51,7 +51,7 @@ async function crashIsolatedLeader(
   story.chapter(
     'Node 1 leads three partitions, each with one committed record. Then it is cut off from the other nodes.',
   );
-  faults.isolate(1);
+  await faults.isolate(1);
   story.step('One record is sent to each partition, each at a different acks level.');
   const sends = levels.map((acks, partition) =>
     cluster.send(producer, { topic, partition, value: 'alone' }, acks),
@@ -117,7 +117,7 @@ async function loseTwoReplicas({ story, claims }: Stage, cluster: LessonCluster)
   story.chapter(
     'The limit of semi-sync: node 2 leads a new partition, and only one follower is within its reach.',
   );
-  faults.isolate(1, [2, 3]);
+  await faults.isolate(1, [2, 3]);
   const receipt = await cluster.send(producer, { ...payments, value: 'on two' }, 'semi-sync');
   const holders = [...receipt.storedBy].sort((a, b) => a - b);
   story.step(

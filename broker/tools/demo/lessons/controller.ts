@@ -24,7 +24,7 @@ export const controllerLesson: Lesson = {
     'Controllers elect leaders but never handle records. Without them, reads and acks=all writes continue, while metadata changes and acks=leader writes have to wait.',
   async play(stage) {
     const { story, claims } = stage;
-    const cluster = await stage.cluster({ controllers: 3, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 3 });
     const { client, target } = cluster;
     await cluster.createTopic();
     await cluster.leader();
@@ -142,10 +142,10 @@ async function checkControllerTraffic(
   payload: number,
 ): Promise<void> {
   const { network } = cluster.processes;
+  await network.sync();
   let controlBytes = 0;
   for (const id of controllers)
-    for (const { id: broker } of cluster.brokers)
-      controlBytes += network.bytesForwarded(broker, id);
+    for (const { id: broker } of cluster.brokers) controlBytes += network.route(broker, id).bytes;
   const share = (100 * controlBytes) / payload;
   story.observe(
     `${(payload / 1e6).toFixed(1)} MB of records were written. Brokers sent ${(controlBytes / 1e3).toFixed(0)} KB to the controllers, including heartbeats.`,

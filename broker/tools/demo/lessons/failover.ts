@@ -66,7 +66,6 @@ export const failoverLesson: Lesson = {
     const failure = failures[choices['failure'] as keyof typeof failures];
     const sessionMs = Number(choices['session-ms']);
     const cluster = await stage.cluster({
-      hasProxies: failure === failures.isolation,
       settings: { 'session-ms': String(sessionMs) },
     });
     // The leader is not the active controller, so the fault needs only one kind of election.

@@ -33,7 +33,7 @@ export const isrLesson: Lesson = {
     const { story, claims, recording, choices } = stage;
     const minIsr = Number(choices['min-isr']);
     // A dedicated controller is unaffected by throttling the links between brokers.
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     const { client, target } = cluster;
     await cluster.createTopic({
       'replica.lag.time.max.ms': Number(choices['max-lag-ms']),

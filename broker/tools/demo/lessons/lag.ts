@@ -8,7 +8,6 @@ import { percentile } from '../../../../client/cli/report/figures.ts';
 import { type Client, Session } from '../../../../client/index.ts';
 import type { TopicPartition } from '../../../../proto/model/ids.ts';
 import { waitForLeader } from '../../../testing/cluster-view.ts';
-import { clientNodeId } from '../../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { formatCount, formatMs } from '../sentences.ts';
@@ -29,8 +28,7 @@ export const lagLesson: Lesson = {
   async play(stage) {
     const cluster = await stage.cluster({
       controllers: 1,
-      hasProxies: true,
-      hasClientProxies: true,
+      network: { links: [{ between: ['client', 'nodes'] }] },
     });
     await cluster.createTopic({ 'replica.lag.time.max.ms': '1000' });
     const leader = (await cluster.leader()).id;
@@ -59,7 +57,8 @@ async function measureThroughput(
   story.chapter(
     `${(bulkRecords * bulkValueBytes) / 1e6} MB are written. Three readers read them, with each node limited to ${formatCount(bytesPerSecond / 1e3)} KB/s.`,
   );
-  for (const { id } of cluster.brokers) processes.network.slow(id, clientNodeId, bytesPerSecond);
+  processes.network.slow('nodes', 'client', bytesPerSecond);
+  await processes.network.sync();
   const nodes = cluster.brokers.map(({ id }) => id);
   const leaderRate = await readRate(
     client,
@@ -69,7 +68,7 @@ async function measureThroughput(
   story.step(`Reading from the leader, they get ${formatCount(leaderRate / 1e3)} KB/s in total.`);
   const spreadRate = await readRate(client, bulk, nodes);
   story.step(`Reading from one replica each, they get ${formatCount(spreadRate / 1e3)} KB/s.`);
-  processes.network.heal();
+  processes.network.healAll();
   recording.bars('Total throughput of three readers', 'KB/s', [
     { label: 'all from the leader', value: leaderRate / 1e3 },
     { label: 'one from each replica', value: spreadRate / 1e3 },

@@ -15,7 +15,7 @@ export const routingLesson: Lesson = {
     'A follower can serve stale data. A session token guarantees that you never read behind what you wrote or already saw. It is on by default, and can be passed between services as a string.',
   async play(stage) {
     const { story, claims } = stage;
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     const { target, faults } = cluster;
     await cluster.createTopic({ 'replica.lag.time.max.ms': '500' });
     const leader = (await cluster.leader()).id;
@@ -44,7 +44,7 @@ export const routingLesson: Lesson = {
     claims.equals('The follower serves the record.', fromFollower, ['old']);
 
     story.chapter(`Node ${behind} falls behind while newer records are written.`);
-    faults.blockReplication(leader, [behind]);
+    await faults.blockReplication(leader, [behind]);
     await producer.send({ ...target, value: 'middle' }, { acks: 'leader' });
     await waitForLeader(cluster.client, target, 2);
     await producer.send({ ...target, value: 'new' });

@@ -4,7 +4,6 @@
  */
 import type { Client } from '../../../../client/index.ts';
 import { waitForLeader } from '../../../testing/cluster-view.ts';
-import { clientNodeId } from '../../../testing/faults/fault-proxy.ts';
 import type { Lesson } from '../lesson.ts';
 import { formatCount } from '../sentences.ts';
 
@@ -52,7 +51,10 @@ export const scaleLesson: Lesson = {
     'Replicas add durability and partitions add throughput. To write more, spread the leaders across more brokers.',
   async play(stage) {
     const { story, claims, recording } = stage;
-    const cluster = await stage.cluster({ controllers: 1, hasClientProxies: true });
+    const cluster = await stage.cluster({
+      controllers: 1,
+      network: { links: [{ between: ['client', 'nodes'] }] },
+    });
     const { client, processes } = cluster;
     for (const { topic, assignment } of Object.values(layouts)) {
       await client.admin.createTopic({ name: topic, assignment, config: { flush: 'os' } });
@@ -62,7 +64,7 @@ export const scaleLesson: Lesson = {
     story.chapter(
       `Each node accepts ${bytesPerSecond / 1e3} KB/s from clients. A producer sends as fast as it can at acks=all.`,
     );
-    for (const { id } of cluster.brokers) processes.network.slow(clientNodeId, id, bytesPerSecond);
+    processes.network.slow('client', 'nodes', bytesPerSecond);
     const rate = new Map<string, number>();
     for (const layout of Object.values(layouts)) {
       cluster.recorder.focus(

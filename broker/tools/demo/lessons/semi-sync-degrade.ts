@@ -22,7 +22,7 @@ export const semiSyncFallbackLesson: Lesson = {
   async play(stage) {
     const { story, choices } = stage;
     const timeoutMs = Number(choices['timeout-ms']);
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     const { client, target, faults } = cluster;
     const settings = { 'semi.sync.timeout.ms': timeoutMs };
     await cluster.createTopic({ ...settings, 'semi.sync.on.timeout': 'degrade' });
@@ -57,7 +57,7 @@ export const semiSyncFallbackLesson: Lesson = {
     story.step(`A write at acks=semi-sync ${describe(normal)}.`);
 
     story.chapter('The leader loses both followers.');
-    faults.blockReplication(leader.id, followers);
+    await faults.blockReplication(leader.id, followers);
     const fallback = await send();
     story.observe(`A write to "orders" ${describe(fallback)}.`);
     const gauge = await leader.metric(fallbackGauge);

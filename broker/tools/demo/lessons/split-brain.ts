@@ -15,7 +15,7 @@ export const splitBrainLesson: Lesson = {
     'Two nodes can both believe that they lead, but only one can complete an acks=all write, because the followers reject an old leader epoch.',
   async play(stage) {
     const { story } = stage;
-    const cluster = await stage.cluster({ controllers: 1, hasProxies: true });
+    const cluster = await stage.cluster({ controllers: 1 });
     const { client, target, faults } = cluster;
     await cluster.createTopic();
     const old = await cluster.leader();
@@ -32,7 +32,7 @@ export const splitBrainLesson: Lesson = {
     story.explain(
       'Nodes 1, 2 and 3 are brokers. Node 4 is the controller: it elects leaders, and stores no records.',
     );
-    faults.isolate(old.id);
+    await faults.isolate(old.id);
     const early = await minorityProbes.send(minority, target, {
       acks: 'leader',
       idempotent: false,

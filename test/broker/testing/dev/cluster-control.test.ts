@@ -8,8 +8,8 @@ import {
   InProcessControl,
   ProcessControl,
 } from '../../../../broker/testing/dev/cluster-control.ts';
-import { FaultProxy } from '../../../../broker/testing/faults/fault-proxy.ts';
 import { ProcessNode } from '../../../../broker/testing/process-node.ts';
+import { Network } from '../../../../proto/model/network.ts';
 
 describe('InProcessControl', () => {
   it('shows a node as killed if its restart fails', async () => {
@@ -24,21 +24,6 @@ describe('InProcessControl', () => {
     expect(control.nodes()).toEqual([{ id: 1, condition: 'killed', actions: ['restart'] }]);
   });
 });
-
-/** Records which directions are throttled. */
-class WatchedNetwork extends FaultProxy {
-  readonly slowed = new Set<string>();
-
-  override slow(from: number, to: number, bytesPerSecond: number): void {
-    super.slow(from, to, bytesPerSecond);
-    this.slowed.add(`${from}>${to}`);
-  }
-
-  override release(from: number, to: number): void {
-    super.release(from, to);
-    this.slowed.delete(`${from}>${to}`);
-  }
-}
 
 describe('ProcessControl', () => {
   let directory: string;
@@ -59,16 +44,20 @@ describe('ProcessControl', () => {
   });
 
   it("keeps the links to a slowed node throttled when another node's faults are cleared", async () => {
-    const network = new WatchedNetwork();
+    const network = new Network('local', 3);
+    const slowed = () =>
+      network.routes
+        .filter(({ msPerByte }) => msPerByte > 0)
+        .map(({ from, to }) => `${from}>${to}`);
     const control = new ProcessControl(nodes, network);
     await control.act(1, 'slow');
     await control.act(2, 'isolate');
     await control.act(2, 'heal');
-    expect([...network.slowed].sort()).toEqual(['1>2', '1>3', '2>1', '3>1']);
+    expect(slowed()).toEqual(['1>2', '1>3', '2>1', '3>1']);
     await control.act(2, 'slow');
     await control.act(1, 'heal');
-    expect([...network.slowed].sort()).toEqual(['1>2', '2>1', '2>3', '3>2']);
+    expect(slowed()).toEqual(['1>2', '2>1', '2>3', '3>2']);
     await control.act(2, 'heal');
-    expect([...network.slowed]).toEqual([]);
+    expect(slowed()).toEqual([]);
   });
 });

@@ -1,6 +1,6 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { createConnection, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -55,6 +55,35 @@ describe('highwater dev', () => {
     }
   });
 
+  it.each([
+    [['--network', 'moon'], 'unknown network preset "moon"; expected one of local, zones,'],
+    [
+      ['--processes', '--link', '1-4:5ms'],
+      'unknown node 4; expected one of 1, 2, 3, nodes, client',
+    ],
+  ])('refuses %j before it writes anything', async (args, message) => {
+    const data = join((await oneNode()).data, 'new');
+    const { text, code } = runDev(data, ...args);
+    expect([await code, existsSync(data)]).toEqual([2, false]);
+    expect(text.err).toContain(message);
+  });
+
+  it.each([['--nodes', '1'], ['--processes']])(
+    'runs on the network in its banner, with %j',
+    { tags: 'slow' },
+    async (...mode) => {
+      const { data, nodes } = await oneNode();
+      const { text } = runDev(data, ...mode, '--network', 'zones', '--link', 'client-1:100ms');
+      await expect
+        .poll(() => text.out)
+        .toMatch(/Network +zones: 2 ms between nodes\n +with the link client-1:100ms\n/);
+      await using client = await connect({ brokers: nodes.map(({ grpc }) => grpc) });
+      const startMs = performance.now();
+      await client.admin.describeCluster();
+      expect(performance.now() - startMs).toBeGreaterThanOrEqual(99);
+    },
+  );
+
   it('reports that the web console port is in use', async () => {
     const { data, consolePort } = await oneNode();
     const other = createServer();
@@ -98,7 +127,7 @@ describe('highwater dev data directory', () => {
   async function existingCluster() {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
-    const layout = await devLayout(root, { count: 1, hasProxies: true });
+    const layout = await devLayout(root, { count: 1 });
     return { root, layout, dev: (...args: readonly string[]) => runInterruptedDev(root, args) };
   }
 
@@ -114,10 +143,9 @@ describe('highwater dev data directory', () => {
     return `${await runCommand(command, [...args, '--data', root], host)} ${output}`;
   }
 
-  it('rejects a node count or mode that does not match the directory', async () => {
+  it('rejects a node count that does not match the directory', async () => {
     const { dev } = await existingCluster();
     expect(await dev('--processes', '--nodes', '2')).toMatch(/^2 .* of 1 nodes, not 2/);
-    expect(await dev()).toMatch(/^1 .* start it with highwater dev --processes/);
   });
 
   it.each(['', '{}', 'null', '{"nodes":3,"ports":[1]}'])(
@@ -129,13 +157,29 @@ describe('highwater dev data directory', () => {
     },
   );
 
-  it('reports a port that is in use, or a cluster that is already running', async () => {
-    const { root, layout, dev } = await existingCluster();
-    const port = Number(layout.nodes[0]?.peerAdvertised.split(':')[1]);
+  it('keeps the voter addresses that version 0.1.0 gave to a cluster of processes', async () => {
+    const { root } = await existingCluster();
+    writeFileSync(join(root, 'cluster.json'), '{"nodes":1,"ports":[9092,9093,9094,9095,9096]}');
+    expect(await devLayout(root, { count: 1 })).toMatchObject({
+      nodes: [{ peer: '127.0.0.1:9095' }],
+      quorum: '1@127.0.0.1:9095',
+      consolePort: 9096,
+    });
+  });
+
+  it("reports that a node's port is in use", { tags: 'slow' }, async () => {
+    const { root, layout } = await existingCluster();
+    const port = Number(layout.nodes[0]?.peer.split(':')[1]);
     const other = createServer();
     onTestFinished(() => void other.close());
     await new Promise<void>((resolve) => other.listen(port, '127.0.0.1', resolve));
-    expect(await dev('--processes')).toMatch(new RegExp(`^1 .* port ${port} .* is in use`));
+    const { text, code } = runDev(root, '--processes');
+    expect(await code).toBe(1);
+    expect(text.err).toMatch(new RegExp(`cannot listen on 127.0.0.1:${port}: .* in use`));
+  });
+
+  it('reports a cluster that is already running', async () => {
+    const { root, dev } = await existingCluster();
     const lock = await nodeFileSystem({}).lock(join(root, 'cluster.lock'));
     expect(lock).toBeDefined();
     expect(await dev('--processes')).toMatch(/^1 .* is already running/);
@@ -161,7 +205,7 @@ describe('highwater dev --processes', () => {
   afterAll(() => rm(data, { recursive: true, force: true }));
 
   it('stops its nodes when the parent process is killed', { tags: 'slow' }, async () => {
-    const { nodes } = await devLayout(data, { count: 1, hasProxies: true });
+    const { nodes } = await devLayout(data, { count: 1 });
     const parent = spawn(process.execPath, [builtCommand, 'dev', '--processes', '--data', data]);
     await once(parent.stdout, 'data');
     parent.kill('SIGKILL');
