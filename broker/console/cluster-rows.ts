@@ -232,10 +232,12 @@ function voterStatus({ image, controller }: ClusterSample, id: NodeId): NodeRow[
 }
 
 function toNodeStats(report: ReadTelemetryResponse): NodeStats {
-  const { ready, residentBytes, loopDelayUs, traffic } = report;
+  const { ready, residentBytes, loopDelayUs, traffic, haltedReplicas, quarantinedLogs } = report;
   return {
     isReady: ready,
     coordinatorProblems: report.coordinatorProblems,
+    ...(haltedReplicas !== undefined && { haltedReplicas }),
+    ...(quarantinedLogs !== undefined && { quarantinedLogs }),
     ...(report.backup && {
       backup: {
         ageMs: report.backup.ageMs ?? null,

@@ -116,6 +116,8 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
       .coordinators()
       .flatMap((coordinator) => coordinator.failures())
       .map((failure) => describeCoordinatorFailure(node.nodeId, failure)),
+    haltedReplicas: node.maintenance()?.haltedReplicas().length || undefined,
+    quarantinedLogs: node.maintenance()?.quarantinedLogs || undefined,
     backup: node.backupStatus(),
     diskFreeBytes: node.maintenance()?.space.freeBytes,
   };

@@ -54,6 +54,16 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
   addDegradationMetrics(registry, node);
   addCompactionMetrics(registry, node);
   addScrubCounters(registry, node);
+  registry.gauge(
+    'highwater_replicas_halted',
+    'Replicas on this broker that have stopped, because following their leader would remove committed records.',
+    () => node.maintenance()?.haltedReplicas().length ?? 0,
+  );
+  registry.gauge(
+    'highwater_logs_quarantined',
+    'Logs in the quarantine folder of this broker, which stay there until an operator deletes them.',
+    () => node.maintenance()?.quarantinedLogs ?? 0,
+  );
   addBackupGauges(registry, node);
   registry.gauge(
     'highwater_coordinators_failed',

@@ -103,7 +103,10 @@ export interface NodeView {
   statePools(): StatePools | undefined;
   /** Undefined until the node hosts replicas. */
   maintenance():
-    | Pick<LogMaintenance, 'counts' | 'compaction' | 'flushLatency' | 'space'>
+    | Pick<
+        LogMaintenance,
+        'counts' | 'compaction' | 'flushLatency' | 'space' | 'haltedReplicas' | 'quarantinedLogs'
+      >
     | undefined;
   /** Undefined without remote storage. */
   backupStatus(): BackupStatus | undefined;

@@ -6,7 +6,7 @@
  * It also watches the disk space, and has replicas reopened once a full disk has space again.
  */
 
-import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
@@ -129,6 +129,17 @@ export class LogMaintenance {
       },
     };
     this.#every(Math.min(scrubPauseMs, 10 * compactionCheckMs), () => this.#runTask(scrub));
+  }
+
+  /** The replicas that refuse to remove committed records (rule B2.7). */
+  haltedReplicas(): TopicIdPartition[] {
+    return [...this.#options.hosted.replicas()].filter(
+      ({ state: { role } }) => role.kind === 'stopped' && role.reason === 'halted',
+    );
+  }
+
+  get quarantinedLogs(): number {
+    return this.#options.logs.quarantined;
   }
 
   /** Adds a replica whose log has failed or has had read errors to the periodic health checks. */

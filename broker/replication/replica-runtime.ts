@@ -156,5 +156,5 @@ const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
     'Too few replicas stored a write within the semi-sync timeout; treating acks=semi-sync as acks=leader.',
   'semi-sync-recovered': 'Enough replicas have caught up; acks=semi-sync no longer falls back.',
   halted:
-    'Stopped this replica: following the leader would truncate committed records, although there was no unclean election.',
+    'Stopped this replica: following the leader would truncate committed records, although there was no unclean election. See docs/operations/damaged-storage.md.',
 };

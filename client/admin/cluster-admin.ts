@@ -332,6 +332,7 @@ export function toClusterInfo(described: DescribeClusterResponse): ClusterInfo {
     failingUploads: _uploads,
     holdingQueues: _queues,
     backup: _backup,
+    storage: _storage,
     ...response
   } = described;
   return {

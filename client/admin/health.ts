@@ -8,6 +8,10 @@ import {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
+import {
+  describeHaltedReplicas,
+  describeQuarantinedLogs,
+} from '../../proto/model/storage-findings.ts';
 import { topicState } from '../../proto/model/topic-state.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';
@@ -32,14 +36,14 @@ export interface VoterHealth extends VoterInfo {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: the cluster needs attention, because a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are out of sync or share a machine.
+   * - `degraded`: the cluster needs attention, because a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are halted, out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, or a coordinator cannot load.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
   /** One sentence per problem. Empty if the cluster is healthy. */
   readonly problems: readonly string[];
-  /** Findings that do not affect the status: the state of automatic repair, empty brokers, queues that delay retention, and held recovery points. */
+  /** Findings that do not affect the status: the state of automatic repair, empty brokers, quarantined logs, queues that delay retention, and held recovery points. */
   readonly notes: readonly string[];
   /** Set if the cluster has a bucket. `ageMs` is the age of its newest recovery point, if it has one. */
   readonly backup?: { readonly ageMs: number | undefined } | undefined;
@@ -177,7 +181,9 @@ async function brokerProblems(
     .catch(ignoreUnavailable);
   if (response === undefined)
     return { problems: [`Broker ${nodeId} does not respond at ${address}.`] };
+  const { storage } = response;
   const problems = [
+    ...describeHaltedReplicas(nodeId, storage?.haltedReplicas, storage?.haltedPartitions),
     ...(response.isDiskFull ? [`Broker ${nodeId} has a full disk and rejects writes.`] : []),
     ...partitionProblems(
       response.failingUploads ?? 0,
@@ -190,7 +196,10 @@ async function brokerProblems(
   return {
     problems,
     outages,
-    notes: response.holdingQueues.map(describeHold),
+    notes: [
+      ...describeQuarantinedLogs(nodeId, storage?.quarantinedLogs),
+      ...response.holdingQueues.map(describeHold),
+    ],
     backup: response.backup,
   };
 }

@@ -37,6 +37,20 @@ groups:
           severity: critical
         annotations:
           summary: "The node is rejecting writes. Add disk space, or lower the retention of a large topic."
+      - alert: HighwaterReplicaHalted
+        expr: sum(highwater_replicas_halted) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "A replica has stopped, because it has committed records that its leader lacks. Run highwater cluster health, and see docs/operations/damaged-storage.md."
+      - alert: HighwaterLogQuarantined
+        expr: sum(highwater_logs_quarantined) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A broker keeps logs that the metadata does not assign to it. Save or delete them, as docs/operations/damaged-storage.md describes."
       - alert: HighwaterBrokerDegraded
         expr: max(highwater_broker_degraded) > 0
         for: 2m

@@ -63,6 +63,8 @@ export interface NodeStats {
   readonly isReady: boolean;
   /** A description of each coordinator that the node cannot load. */
   readonly coordinatorProblems: readonly string[];
+  readonly haltedReplicas?: number;
+  readonly quarantinedLogs?: number;
   /** Absent without a bucket. `ageMs` is that of the newest recovery point. */
   readonly backup?: {
     readonly ageMs: number | null;

@@ -178,6 +178,20 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
     );
   });
 
+  it('shows a halted replica and quarantined logs, with a link to the guide', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const nodes = state.nodes.map((node) => ({
+      ...node,
+      stats: node.stats && { ...node.stats, haltedReplicas: 1, quarantinedLogs: 2 },
+    }));
+    const page = await openWithFeed(cluster, { ...state, nodes });
+    await expectText(page, 'main', 'Broker 2 has halted 1 replica');
+    await expectText(page, 'main', 'Broker 2 keeps 2 logs in quarantine');
+    const link = await page.locator('.problem a').first().getAttribute('href');
+    const guide = await fetch(`http://${cluster.httpAddresses[0]}${link}`);
+    expect(await guide.text()).toContain('## A replica has halted');
+  });
+
   it('shows partition health as unknown when the node has no metadata', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const withoutMetadata = { ...state, revision: 0, isStale: true, controller: null, nodes: [] };

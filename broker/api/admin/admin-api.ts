@@ -1,3 +1,4 @@
+import type { StorageFindings } from '../../../proto/generated/highwater/v1/admin.ts';
 import {
   defaultPartitionCount,
   defaultReplicaCount,
@@ -84,6 +85,7 @@ export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings
 type Permission = readonly [Operation, Resource];
 
 const maxHoldingQueues = 20;
+const maxHaltedPartitions = 5;
 /** How long a deletion waits for the backup to have the topic's last records. */
 const maxTailWaitMs = 10_000;
 
@@ -372,8 +374,28 @@ export class AdminApi {
       failedCoordinators: this.#options.coordinators.flatMap((each) => each.failures()),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
       holdingQueues,
+      storage: local && this.#storageFindings(context, local),
       backup: backup && { ...backup, blocker: visibleBlocker(admission, context, backup.blocker) },
     };
+  }
+
+  #storageFindings(
+    context: RequestContext,
+    { maintenance }: LocalStorage,
+  ): StorageFindings | undefined {
+    const { admission, metadata } = this.#options;
+    const { quarantinedLogs } = maintenance;
+    const halted = maintenance.haltedReplicas();
+    if (halted.length + quarantinedLogs === 0) return undefined;
+    const haltedPartitions = halted
+      .slice(0, maxHaltedPartitions)
+      .flatMap(({ topicId, partition }) => {
+        const name = metadata.image.topics.get(topicId)?.name;
+        return name !== undefined && admission.maySeeTopic(context, name)
+          ? [`${name}/${partition}`]
+          : [];
+      });
+    return { haltedReplicas: halted.length, haltedPartitions, quarantinedLogs };
   }
 
   /** Lists the records that keep a coordinator from loading, and discards them if the loss is accepted. */

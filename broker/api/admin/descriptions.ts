@@ -1,5 +1,6 @@
 /** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
 
+import type { StorageFindings } from '../../../proto/generated/highwater/v1/admin.ts';
 import { viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   isColocated,
@@ -67,6 +68,7 @@ export interface ClusterDescription {
   /** The coordinators that the responding broker cannot load. */
   readonly failedCoordinators: readonly CoordinatorFailure[];
   readonly holdingQueues: readonly HoldingQueue[];
+  readonly storage?: StorageFindings | undefined;
   /** Undefined if the responding broker has no bucket. */
   readonly backup?: BackupStatus | undefined;
 }

@@ -8,7 +8,7 @@ import { noTraffic, type TopicTraffic, type TrafficStats } from '../traffic.ts';
 
 export interface LocalStorage {
   replicas(): Iterable<Partition>;
-  readonly maintenance: Pick<LogMaintenance, 'space'>;
+  readonly maintenance: Pick<LogMaintenance, 'space' | 'haltedReplicas' | 'quarantinedLogs'>;
 }
 
 export interface DiskUsage {

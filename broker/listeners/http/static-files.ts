@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { extname, join } from 'node:path';
+import { consoleGuides } from '../../../proto/console/guides.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { sendText } from './responses.ts';
 
@@ -19,6 +20,7 @@ const contentTypes: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',
   '.css': 'text/css; charset=utf-8',
   '.js': 'text/javascript; charset=utf-8',
+  '.md': 'text/plain; charset=utf-8',
   '.svg': 'image/svg+xml',
 };
 
@@ -73,7 +75,7 @@ export function sendConsoleFile(
 
 function readFiles(): ReadonlyMap<string, StaticFile> {
   const directory = packagePath('dist/client/console');
-  const names = ['index.html', 'app.js', 'app.css', 'icon.svg'].filter((name) =>
+  const names = ['index.html', 'app.js', 'app.css', 'icon.svg', ...consoleGuides].filter((name) =>
     existsSync(join(directory, name)),
   );
   return new Map(names.map((name) => [`/console/${name}`, loadFile(join(directory, name))]));

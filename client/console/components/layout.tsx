@@ -1,6 +1,8 @@
 /** The building blocks of a page: its frame, panels, summary figures and placeholder states. */
+
 import type { ComponentChildren } from 'preact';
 import { useEffect } from 'preact/hooks';
+import { consoleGuides } from '../../../proto/console/guides.ts';
 import { type Health, healthLabels } from '../core/partition-health.ts';
 import type { Resource } from '../requests.ts';
 import { store } from '../store.ts';
@@ -98,9 +100,26 @@ export function Loading() {
 export function Problem({ text }: { readonly text: string | undefined }) {
   return text ? (
     <p class="problem" role="alert">
-      {text}
+      <WithGuideLink text={text} />
     </p>
   ) : null;
+}
+
+/** Turns the path of a guide in `text` into a link to the node's own copy of it. */
+export function WithGuideLink({ text }: { readonly text: string }) {
+  const guide = consoleGuides.find((name) => text.includes(`docs/operations/${name}`));
+  if (guide === undefined) return <>{text}</>;
+  const path = `docs/operations/${guide}`;
+  const at = text.indexOf(path);
+  return (
+    <>
+      {text.slice(0, at)}
+      <a href={`/console/${guide}`} target="_blank" rel="noreferrer">
+        {path}
+      </a>
+      {text.slice(at + path.length)}
+    </>
+  );
 }
 
 /** Renders a resource, or its loading or error state. */

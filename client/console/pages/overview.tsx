@@ -1,7 +1,18 @@
 /** The overview page: cluster health, nodes, partitions, recent events and traffic charts. */
+import {
+  describeHaltedReplicas,
+  describeQuarantinedLogs,
+} from '../../../proto/model/storage-findings.ts';
 import { EventList } from '../components/event-list.tsx';
 import { Toggle } from '../components/forms.tsx';
-import { Page, Panel, Problem, Tile, type TileProps } from '../components/layout.tsx';
+import {
+  Page,
+  Panel,
+  Problem,
+  Tile,
+  type TileProps,
+  WithGuideLink,
+} from '../components/layout.tsx';
 import { LineChart } from '../components/line-chart.tsx';
 import { NodeCards } from '../components/node-cards.tsx';
 import { PartitionTable } from '../components/partition-table.tsx';
@@ -24,9 +35,14 @@ export function OverviewPage() {
   const partitions = cluster.ordered.filter(({ topic }) => !topic.isInternal);
   const internal = countHealth(cluster.ordered.filter(({ topic }) => topic.isInternal));
   const unavailable = internal.leaderless + internal['under-min-isr'];
-  const coordinatorProblems = cluster.nodes
-    .filter(({ state }) => state !== 'fenced')
-    .flatMap(({ stats }) => stats?.coordinatorProblems ?? []);
+  const running = cluster.nodes.filter(({ state }) => state !== 'fenced');
+  const problems = running.flatMap(({ id, stats }) => [
+    ...(stats?.coordinatorProblems ?? []),
+    ...describeHaltedReplicas(id, stats?.haltedReplicas),
+  ]);
+  const notes = running.flatMap(({ id, stats }) =>
+    describeQuarantinedLogs(id, stats?.quarantinedLogs),
+  );
   return (
     <Page title="Overview">
       <SummaryTiles partitions={partitions} />
@@ -35,8 +51,13 @@ export function OverviewPage() {
           text={`${plural(unavailable, 'internal partition')} cannot accept writes, so some groups cannot commit offsets.`}
         />
       )}
-      {coordinatorProblems.map((text) => (
+      {problems.map((text) => (
         <Problem key={text} text={text} />
+      ))}
+      {notes.map((text) => (
+        <p key={text} class="problem problem-minor">
+          <WithGuideLink text={text} />
+        </p>
       ))}
       {controls.sample && <SampleTraffic sample={controls.sample} />}
       <NodeCards />

@@ -1,4 +1,6 @@
-import { describe, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
+import { logName } from '../../../broker/storage/log-key.ts';
+import { copyStorage } from '../cluster/machine-storage.ts';
 import {
   expectAbortRebuilt,
   expectFolderKept,
@@ -8,7 +10,9 @@ import {
   expectTailKeptWithoutActiveFlag,
   type Loss,
   losses,
+  lostLogScene,
 } from './lost-logs.ts';
+import { createScraper } from './setup.ts';
 
 describe.each([1, 2] as const)(
   'a broker that has lost track of a log, at feature level %i',
@@ -32,4 +36,57 @@ describe.each([1, 2] as const)(
 
 describe('a broker whose row of an aborted transaction has a damaged key', () => {
   it('still hides the aborted records', expectAbortRebuilt);
+});
+
+describe('a replica with committed records that its leader lacks', () => {
+  it('is reported as halted, and then as quarantined once the guide is followed', async () => {
+    const scene = await lostLogScene(2);
+    const { time, client, cluster, run, send, stop, first, second } = scene;
+    const findings = async () => {
+      const { status, problems, notes } = await run(client.admin.health());
+      const scrape = createScraper(scene.world);
+      const metrics = [
+        await scrape(first, 'replicas_halted'),
+        await scrape(first, 'logs_quarantined'),
+      ];
+      const storage = [...problems, ...notes].filter((text) => text.includes('damaged-storage.md'));
+      return { status, storage, metrics };
+    };
+    const config = { 'min.insync.replicas': 1 };
+    await run(client.admin.createTopic({ name: 't', assignment: [[second.id, first.id]], config }));
+    await send('kept');
+    await time.advance(500);
+    // A copy that is seconds old goes unnoticed, and with min ISR 1 no other replica is awaited.
+    const older = copyStorage(second);
+    await send('lost');
+    await time.advance(500);
+    await stop(first);
+    second.loseDisk(older);
+    second.start();
+    await time.advance(3_000);
+    first.start();
+    await time.advance(3_000);
+    expect(await findings()).toEqual({
+      status: 'degraded',
+      storage: [expect.stringContaining(`Broker ${first.id} has halted 1 replica (t/0)`)],
+      metrics: [1, 0],
+    });
+
+    await stop(first);
+    const [files, name] = [first.disk.mount(), logName(scene.key())];
+    await files.makeDirectory('/data/quarantine');
+    await files.rename(`/data/logs/${name}`, `/data/quarantine/${name}-halted`);
+    first.start();
+    await time.advance(3_000);
+    expect(cluster.isFullyReplicated).toBe(true);
+    expect(await findings()).toEqual({
+      status: 'healthy',
+      storage: [expect.stringContaining(`Broker ${first.id} keeps 1 log in quarantine`)],
+      metrics: [0, 1],
+    });
+
+    await first.disk.mount().removeTree(`/data/quarantine/${name}-halted`);
+    await time.advance(6_000);
+    expect(await findings()).toEqual({ status: 'healthy', storage: [], metrics: [0, 0] });
+  });
 });

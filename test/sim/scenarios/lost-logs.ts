@@ -58,7 +58,7 @@ export async function lostLogScene(featureLevel: 1 | 2) {
     await run(store.close());
   };
   return {
-    ...{ world, time, cluster, client, first, second, third, run, create, send, changeRows },
+    ...{ world, time, cluster, client, first, second, third, run, create, send, key, changeRows },
     state: () => hosted()?.state,
     readAll: () => run(read()),
     removeFolder: () => run(first.disk.mount().removeTree(`/data/logs/${logName(key())}`)),

@@ -4,8 +4,9 @@
  * The library entry points stay as `tsc` emitted them, with a CommonJS copy for Jest.
  */
 
-import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
+import { consoleGuides } from '../../../../proto/console/guides.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { commonJsOptions } from './commonjs.ts';
 
@@ -69,3 +70,5 @@ await build({
   format: 'esm',
   target: 'es2022',
 });
+for (const name of consoleGuides)
+  copyFileSync(packagePath(`docs/operations/${name}`), packagePath(`dist/client/console/${name}`));

@@ -1380,6 +1380,8 @@ export interface DescribeClusterResponse {
   readonly holdingQueues: readonly HoldingQueue[];
   /** Absent if the responding broker has no bucket. */
   readonly backup?: BackupStatus | undefined;
+  /** Absent if the responding broker has neither halted replicas nor quarantined logs. */
+  readonly storage?: StorageFindings | undefined;
 }
 
 export const DescribeClusterResponse = {
@@ -1401,6 +1403,7 @@ export const DescribeClusterResponse = {
     if (message.colocatedPartitions !== 0) writer.uint32(232).uint32(message.colocatedPartitions);
     for (const item of message.holdingQueues) HoldingQueue.write(item, writer.uint32(322).fork()).ldelim();
     if (message.backup !== undefined) BackupStatus.write(message.backup, writer.uint32(330).fork()).ldelim();
+    if (message.storage !== undefined) StorageFindings.write(message.storage, writer.uint32(402).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeClusterResponse): readonly Uint8Array[] {
@@ -1424,6 +1427,7 @@ export const DescribeClusterResponse = {
     let colocatedPartitions_: number = 0;
     const holdingQueues_: HoldingQueue[] = [];
     let backup_: BackupStatus | undefined = undefined;
+    let storage_: StorageFindings | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -1444,14 +1448,55 @@ export const DescribeClusterResponse = {
         case 232: colocatedPartitions_ = reader.uint32(); break;
         case 322: checkListLimit(holdingQueues_.length, 'holding_queues'); holdingQueues_.push(HoldingQueue.read(reader, beginNested(reader))); break;
         case 330: backup_ = BackupStatus.read(reader, beginNested(reader)); break;
+        case 402: storage_ = StorageFindings.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_, holdingQueues: holdingQueues_, backup: backup_ };
+    return { clusterId: clusterId_, revision: revision_, controller: controller_, term: term_, brokers: brokers_, voters: voters_, featureLevel: featureLevel_, partitions: partitions_, offlinePartitions: offlinePartitions_, underReplicatedPartitions: underReplicatedPartitions_, underMinIsrPartitions: underMinIsrPartitions_, isDiskFull: isDiskFull_, failedCoordinators: failedCoordinators_, failingUploads: failingUploads_, colocatedPartitions: colocatedPartitions_, holdingQueues: holdingQueues_, backup: backup_, storage: storage_ };
   },
   decode(bytes: Uint8Array): DescribeClusterResponse {
     return decodeMessage('DescribeClusterResponse', bytes, (reader) => DescribeClusterResponse.read(reader, reader.len));
+  },
+};
+
+export interface StorageFindings {
+  /** Replicas that have stopped because following their leader would remove committed records. */
+  readonly haltedReplicas: number;
+  /** Some of them, as `topic/partition`. */
+  readonly haltedPartitions: readonly string[];
+  /** The logs in the `quarantine` folder of the data directory. */
+  readonly quarantinedLogs: number;
+}
+
+export const StorageFindings = {
+  write(message: StorageFindings, writer: Writer): Writer {
+    if (message.haltedReplicas !== 0) writer.uint32(8).uint32(message.haltedReplicas);
+    for (const item of message.haltedPartitions) writer.uint32(18).string(item);
+    if (message.quarantinedLogs !== 0) writer.uint32(24).uint32(message.quarantinedLogs);
+    return writer;
+  },
+  encode(message: StorageFindings): readonly Uint8Array[] {
+    return [StorageFindings.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): StorageFindings {
+    let haltedReplicas_: number = 0;
+    const haltedPartitions_: string[] = [];
+    let quarantinedLogs_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: haltedReplicas_ = reader.uint32(); break;
+        case 18: checkListLimit(haltedPartitions_.length, 'halted_partitions'); haltedPartitions_.push(countValue(readName(reader, 'halted_partitions'))); break;
+        case 24: quarantinedLogs_ = reader.uint32(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { haltedReplicas: haltedReplicas_, haltedPartitions: haltedPartitions_, quarantinedLogs: quarantinedLogs_ };
+  },
+  decode(bytes: Uint8Array): StorageFindings {
+    return decodeMessage('StorageFindings', bytes, (reader) => StorageFindings.read(reader, reader.len));
   },
 };
 

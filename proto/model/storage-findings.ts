@@ -1,0 +1,25 @@
+/** Describes the states of a broker's logs that only an operator can end, for health and the console. */
+
+const guide = 'docs/operations/damaged-storage.md';
+
+/** `examples` names some of the partitions, as far as the reader may see them. */
+export function describeHaltedReplicas(
+  nodeId: number,
+  count = 0,
+  examples: readonly string[] = [],
+): string[] {
+  if (count === 0) return [];
+  const more = examples.length < count ? ' and more' : '';
+  const names = examples.length === 0 ? '' : ` (${examples.join(', ')}${more})`;
+  const subject = `${count} ${count === 1 ? 'replica' : 'replicas'}${names}`;
+  return [
+    `Broker ${nodeId} has halted ${subject} with committed records that the leader lacks. See ${guide}.`,
+  ];
+}
+
+export function describeQuarantinedLogs(nodeId: number, count = 0): string[] {
+  if (count === 0) return [];
+  return [
+    `Broker ${nodeId} keeps ${count} ${count === 1 ? 'log' : 'logs'} in quarantine, for you to save or delete. See ${guide}.`,
+  ];
+}
