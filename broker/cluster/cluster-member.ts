@@ -8,12 +8,13 @@
  */
 
 import { peerKey } from '../../proto/link/dial-scheduler.ts';
+import { emptyHistory, type History, wasAbandoned } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';
-import type { Clock } from '../../proto/runtime/clock.ts';
+import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { ClusterTime } from './cluster-time.ts';
@@ -44,8 +45,15 @@ interface ClusterMemberOptions extends RegistrationOptions {
 interface ClusterListener {
   /** Called first for every image, including those from before the registration. */
   onImage(image: MetadataImage, change: ImageChange): void;
-  /** Called once, with the first image that contains this broker's registration. */
-  openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void>;
+  /**
+   * Called once, with the first image that contains this broker's registration.
+   * `wereAbandoned` is set if its logs were written under the side of a fork that was given up.
+   */
+  openReplicas(
+    image: MetadataImage,
+    brokerEpoch: BrokerEpoch,
+    wereAbandoned: boolean,
+  ): Promise<void>;
   /** Called with the latest image when `openReplicas` resolves, and with every later one. */
   updateReplicas(image: MetadataImage): void;
   hasCopiedBacklog(replica: TopicIdPartition): boolean;
@@ -54,6 +62,9 @@ interface ClusterListener {
   /** Called after the image, the lease or the active controller has changed. */
   onChange(): void;
 }
+
+/** The applied history is stored at most this often, so that changes cost a broker few flushes. */
+const saveHistoryEveryMs = 1_000;
 
 export class ClusterMember {
   readonly links: ControllerLinks;
@@ -74,12 +85,16 @@ export class ClusterMember {
   #catchUp: StartupCatchUp | undefined;
   #isDiskSlow = false;
   #degradedFor: string | undefined;
+  /** The history under which the logs were written. It advances only while the replicas are open. */
+  #history: History;
+  #historyTimer: Timer | undefined;
 
   constructor(options: ClusterMemberOptions, listener: ClusterListener) {
     const { endpoint, clock, logger, nodeId, controllers, voters = [] } = options;
     this.#options = options;
     this.#listener = listener;
     this.#registration = new Registration(options);
+    this.#history = this.#registration.history ?? emptyHistory;
     // The settings may be out of date and name no current voter. The link layer still falls back to
     // the configured address of a voter that is remembered elsewhere.
     const { movedVoters } = this.#registration;
@@ -108,6 +123,11 @@ export class ClusterMember {
       controllers: localFirst(this.#seedControllers, nodeId),
       clock,
       logger,
+      history: () => {
+        const { history } = this.image;
+        const newest = history.revision > this.#history.revision ? history : this.#history;
+        return newest.revision > 0 ? newest : undefined;
+      },
       onImage: (image, change) => this.#onImage(image, change),
       onUnreadable: (reason) =>
         options.onFailure(new HighwaterError('UNSUPPORTED_VERSION', reason)),
@@ -153,6 +173,7 @@ export class ClusterMember {
 
   close(): void {
     this.#metadata.close();
+    this.#historyTimer?.cancel();
     this.membership.close();
     this.links.close();
   }
@@ -189,16 +210,32 @@ export class ClusterMember {
   }
 
   #onImage(image: MetadataImage, change: ImageChange): void {
+    if (this.#replicas === 'open' && wasAbandoned(this.#history, image.history)) {
+      this.#metadata.close();
+      return this.#options.onFailure(abandonedError());
+    }
     this.#listener.onImage(image, change);
     this.#registration.onImage(image);
     if (image.voters !== this.#voters) this.#onVotersChanged(image.voters);
     if (this.#registration.isCoveredBy(image)) this.#rememberVoters(image);
     this.#catchUp?.onImage(image);
-    if (this.#replicas === 'open') this.#listener.updateReplicas(image);
+    if (this.#replicas === 'open') this.#updateReplicas(image);
     else this.#maybeOpenReplicas(image);
     this.#logDegradation(image);
     this.membership.applied(image.revision);
     this.#listener.onChange();
+  }
+
+  #updateReplicas(image: MetadataImage): void {
+    this.#listener.updateReplicas(image);
+    if (image.history.revision <= this.#history.revision) return;
+    this.#history = image.history;
+    this.#historyTimer ??= this.#options.clock.after(saveHistoryEveryMs, () => {
+      this.#historyTimer = undefined;
+      this.#registration
+        .saveHistory(this.#history)
+        .catch((error: unknown) => this.#options.onFailure(error));
+    });
   }
 
   #logDegradation(image: MetadataImage): void {
@@ -216,18 +253,31 @@ export class ClusterMember {
     const { brokerEpoch } = this.membership;
     if (this.#replicas !== 'closed' || brokerEpoch === undefined) return;
     if (!this.#registration.isCoveredBy(image)) return;
+    // After a fork, the revision of the registration can belong to another change.
+    if ((image.brokers.get(this.#options.nodeId)?.brokerEpoch ?? brokerEpoch) !== brokerEpoch)
+      return;
     this.#replicas = 'opening';
     this.#catchUp = new StartupCatchUp(this.#options.nodeId, image, (replica) =>
       this.#listener.hasCopiedBacklog(replica),
     );
-    this.#listener.openReplicas(image, brokerEpoch).then(
+    this.#openReplicas(image, brokerEpoch).then(
       () => {
         this.#replicas = 'open';
-        this.#listener.updateReplicas(this.image);
+        this.#updateReplicas(this.image);
         this.membership.heartbeatNow();
       },
       (error: unknown) => this.#options.onFailure(error),
     );
+  }
+
+  /** The new history is stored before the broker is unfenced, and so before it stores any record. */
+  async #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
+    await this.#listener.openReplicas(
+      image,
+      brokerEpoch,
+      wasAbandoned(this.#history, image.history),
+    );
+    await this.#registration.saveHistory(image.history);
   }
 
   /**
@@ -301,6 +351,13 @@ export function logFencing(logger: Logger, isFenced: boolean, isStopping: boolea
   else if (isStopping)
     logger.info('broker-fenced', 'The controller fenced this broker for its controlled shutdown.');
   else logger.warn('broker-fenced', 'The controller fenced this broker.');
+}
+
+function abandonedError(): HighwaterError {
+  return new HighwaterError(
+    'STALE_BROKER_EPOCH',
+    'this broker followed the side of a metadata fork that was not chosen; start it again, and it will set its logs aside and rejoin',
+  );
 }
 
 function supersededError(nodeId: NodeId): HighwaterError {

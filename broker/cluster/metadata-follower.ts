@@ -8,10 +8,12 @@ import {
   MetadataFrame,
   MetadataSubscribe,
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
+import type { History } from '../../proto/metadata/history.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { eachRecord, type MetadataRecord } from '../../proto/metadata/records.ts';
 import {
   incompatibilityReason,
+  isForeignChange,
   type ReplayResult,
   replayInSteps,
   replaySnapshotInSteps,
@@ -38,6 +40,8 @@ export interface MetadataFollowerOptions {
   readonly controllers: readonly PeerAddress[];
   readonly clock: Clock;
   readonly logger: Logger;
+  /** The newest history that this broker has applied. A controller that disagrees sends nothing. */
+  history?(): History | undefined;
   /** Called for each new image, in order. */
   onImage(image: MetadataImage, change: ImageChange): void;
   /** Called when this version cannot apply a record or feature level and cannot follow further. */
@@ -175,7 +179,8 @@ export class MetadataFollower {
       onClose: (reason) => this.#onClose(reason),
     });
     this.#stream = stream;
-    stream.send(Buffer.concat(MetadataSubscribe.encode({ revision: this.#image.revision })));
+    const request = { revision: this.#image.revision, history: this.#options.history?.() };
+    stream.send(Buffer.concat(MetadataSubscribe.encode(request)));
   }
 
   #onFrame(header: Buffer, payload: Buffer): void {
@@ -230,6 +235,8 @@ export class MetadataFollower {
   #apply(replayed: ReplayResult, change: ImageChange): void {
     const problem = incompatibilityReason(replayed);
     if (problem !== undefined) return this.#options.onUnreadable(problem);
+    if (isForeignChange(replayed))
+      throw new HighwaterError('INVALID_REQUEST', 'the change continues another metadata history');
     const { image, rejected } = replayed;
     if (rejected !== undefined) {
       this.#options.logger.error(

@@ -24,6 +24,7 @@ import { type Logger, type LogThreshold, logLevels } from '../../proto/runtime/l
 import type { NodeReadiness } from './readiness.ts';
 
 interface LocalController {
+  readonly forks: { readonly problem: string | undefined };
   readonly image: MetadataImage;
   readonly quorum: {
     readonly status: Omit<RaftDescription, 'voters'> & { readonly voters: readonly PeerAddress[] };
@@ -97,6 +98,7 @@ export class NodeAgent {
       timeMs: Math.round(clock.wall()),
       notReadyReasons: readiness.reasons,
       voteRepair: readiness.voteRepair,
+      metadataFork: controller?.forks.problem,
       logLevel: logThreshold.level,
       knownNodes: [...new Set([config, ...this.#knownPeers()].map(({ nodeId }) => nodeId))],
       raft: raft && { ...raft, voters: raft.voters.map(({ nodeId }) => nodeId) },

@@ -1,3 +1,4 @@
+import { History } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import type { RegisterBrokerRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
@@ -7,6 +8,7 @@ import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts'
 import { limits } from '../../proto/model/limits.ts';
 import type { NamedAddress } from '../../proto/model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../../proto/model/offset.ts';
+import { encodeStored } from '../../proto/model/stored.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { parseObject } from '../storage/checked-file.ts';
@@ -46,6 +48,8 @@ interface SavedState {
   readonly bootId: string;
   /** The voters that the `quorum` setting lacks, or lists at another address. */
   readonly movedVoters?: readonly PeerAddress[];
+  /** The metadata history under which the logs were written, as a base64 `History`. */
+  readonly history?: string;
 }
 
 const remedy = 'stop it, or restart it to register again';
@@ -74,6 +78,11 @@ export class Registration {
 
   get movedVoters(): readonly PeerAddress[] {
     return this.#latest.movedVoters ?? [];
+  }
+
+  get history(): History | undefined {
+    const { history } = this.#latest;
+    return history === undefined ? undefined : History.decode(Buffer.from(history, 'base64'));
   }
 
   /** Set once the registration has disappeared from the metadata. */
@@ -113,6 +122,7 @@ export class Registration {
       peerHost: peers.host,
       peerPort: peers.port,
       ...featureLevels,
+      history: this.history,
       // Includes earlier corruption that is still unrepaired and, after a power loss, every log
       // written with flush=os, even if its topic has changed to flush=ack since. The controller
       // takes a list of the maximum length to mean all logs.
@@ -130,6 +140,11 @@ export class Registration {
 
   advanceStorageStamp(): Promise<void> {
     return this.saveStorageStamp(this.#latest.stamp + 1);
+  }
+
+  async saveHistory(applied: History): Promise<void> {
+    if (applied.revision > (this.history?.revision ?? 0))
+      await this.#save({ history: encodeStored(History, applied).toString('base64') });
   }
 
   async saveMovedVoters(movedVoters: readonly PeerAddress[]): Promise<void> {

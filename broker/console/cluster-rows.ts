@@ -163,6 +163,11 @@ export class ClusterRows {
 
 function commonFields(sample: ClusterSample) {
   const { timestampMs, image, isStale, controller, term } = sample;
+  // A node without a controller learns of a fork from the voters.
+  const reports = image.voters.flatMap(
+    ({ nodeId }) => sample.telemetry(nodeId)?.report.metadataFork ?? [],
+  );
+  const fork = sample.fork ?? (isStale ? reports[0] : undefined);
   return {
     kind: 'state' as const,
     timestampMs,
@@ -170,6 +175,7 @@ function commonFields(sample: ClusterSample) {
     isStale,
     controller: controller ?? null,
     term,
+    ...(fork !== undefined && { fork }),
     nodes: nodeRows(sample),
   };
 }

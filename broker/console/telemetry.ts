@@ -119,6 +119,7 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
     haltedReplicas: node.maintenance()?.haltedReplicas().length || undefined,
     quarantinedLogs: node.maintenance()?.quarantinedLogs || undefined,
     backup: node.backupStatus(),
+    metadataFork: node.cluster().fork,
     diskFreeBytes: node.maintenance()?.space.freeBytes,
   };
 }

@@ -129,7 +129,7 @@ export class BrokerRole {
           this.metadata.remember(image, change);
           this.traffic.prune(image);
         },
-        openReplicas: (image, brokerEpoch) => this.#openReplicas(image, brokerEpoch),
+        openReplicas: (...start) => this.#openReplicas(...start),
         updateReplicas: (image) => this.#replicaManager?.apply(image),
         hasCopiedBacklog: ({ topicId, partition }) =>
           this.#replicaManager?.find(topicId, partition)?.hasCopiedBacklog === true,
@@ -455,7 +455,11 @@ export class BrokerRole {
     return this.#cluster.membership.brokerEpoch;
   }
 
-  #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
+  #openReplicas(
+    image: MetadataImage,
+    brokerEpoch: BrokerEpoch,
+    wereAbandoned: boolean,
+  ): Promise<void> {
     const { nodeId, logs, runtime } = this.#options;
     this.#replicaManager = new ReplicaManager({
       nodeId,
@@ -468,7 +472,7 @@ export class BrokerRole {
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,
       onLogsCreated: () => this.#cluster.advanceStorageStamp(),
     });
-    const opened = this.#replicaManager.start(image);
+    const opened = this.#replicaManager.start(image, wereAbandoned);
     this.metadata.publish();
     return opened;
   }

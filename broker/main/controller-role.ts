@@ -27,6 +27,7 @@ import {
   quorumSlack,
 } from '../../controller/state/core/brokers/degradation.ts';
 import { DecisionQueue } from '../../controller/state/decision-queue.ts';
+import { ForkGuard } from '../../controller/state/fork-guard.ts';
 import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import { quorumMetadataLog } from '../../controller/state/quorum-metadata-log.ts';
 import { RepairMonitor } from '../../controller/state/repair-monitor.ts';
@@ -68,6 +69,7 @@ export interface ControllerRoleOptions {
 export class ControllerRole {
   readonly quorum: Quorum;
   readonly repairs: RepairMonitor;
+  readonly forks: ForkGuard;
   readonly #monitor: ClusterMonitor;
   readonly #state: MetadataStateMachine;
   readonly #journal: EventJournal;
@@ -82,6 +84,7 @@ export class ControllerRole {
   static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
     const role = new ControllerRole(options, await openRaftStore(options));
     logQuorumProblems(options, role.quorum);
+    role.forks.start();
     role.quorum.start();
     role.#monitor.start();
     role.repairs.start();
@@ -94,11 +97,19 @@ export class ControllerRole {
     const { runtime, endpoint, nodeId, storageId, sessionMs } = options;
     const { clock, logger } = runtime;
     const state = new MetadataStateMachine(logger);
-    const quorum = createQuorum(options, store, state, () =>
+    const self = voterId(nodeId, storageId);
+    this.forks = new ForkGuard({
+      ...runtime,
+      self,
+      endpoint,
+      stateMachine: state,
+      quorum: () => this.quorum,
+    });
+    const quorum = createQuorum(options, store, { state, forks: this.forks }, () =>
       quorumSlack(this.#monitor.maintenance.degradation, state.image, nodeId),
     );
     const journal = new EventJournal({ clock, logger });
-    const queue = new DecisionQueue(quorumMetadataLog(quorum, state, journal, clock));
+    const queue = new DecisionQueue(quorumMetadataLog(quorum, state, journal, runtime));
     const monitor = new ClusterMonitor({
       stateMachine: state,
       queue,
@@ -135,16 +146,17 @@ export class ControllerRole {
       onUp: () => undefined,
       onDown: (peer, reason) => monitor.onLinkDown(peer, reason === 'silent'),
     });
-    const publisher = new MetadataPublisher(state, runtime, runtime.metadataHistoryBytes);
-    publisher.serve(endpoint);
-    whenRemoved(quorum, voterId(nodeId, storageId), () => publisher.disconnectSubscribers());
+    this.#publishMetadata(options);
     this.#journalFollower = new JournalFollower(shared);
     this.#reachability = new ReachabilityMonitor({
       ...shared,
       connectedNodes,
       stateMachine: state,
     });
+    this.#watchCatchUp(quorum);
+  }
 
+  #watchCatchUp(quorum: Quorum): void {
     quorum.watch(({ leader, term, commitIndex }) => {
       const { log, leaderCommit } = quorum.state;
       // An entry committed in the leader's term implies all earlier commits. But a term can last
@@ -211,10 +223,18 @@ export class ControllerRole {
   close(): void {
     this.#monitor.close();
     this.repairs.close();
+    this.forks.close();
     this.#journalFollower.close();
     this.#reachability.close();
     this.#journal.wakeWaiters();
     this.quorum.stop();
+  }
+
+  #publishMetadata({ runtime, endpoint, nodeId, storageId }: ControllerRoleOptions): void {
+    const options = { ...runtime, forks: this.forks };
+    const publisher = new MetadataPublisher(this.#state, options, runtime.metadataHistoryBytes);
+    publisher.serve(endpoint);
+    whenRemoved(this.quorum, voterId(nodeId, storageId), () => publisher.disconnectSubscribers());
   }
 
   #resignIfSlow({ nodeId, electionMs, runtime }: ControllerRoleOptions): void {
@@ -276,6 +296,7 @@ export class ControllerRole {
       journal,
       voters,
       connectedNodes,
+      forks: this.forks,
     });
     recordControllerElections({ nodeId, quorum, journal, clock });
     acceptRequests(endpoint, 'control', connectedNodes.track(service), { clock, logger });
@@ -288,7 +309,7 @@ type RaftStore = Awaited<ReturnType<typeof openQuorumStore>>;
 function createQuorum(
   options: ControllerRoleOptions,
   store: RaftStore,
-  state: MetadataStateMachine,
+  { state, forks }: { readonly state: MetadataStateMachine; readonly forks: ForkGuard },
   slack: () => DiskSlack | undefined,
 ): Quorum {
   const { runtime, endpoint, nodeId, storageId, electionMs } = options;
@@ -297,7 +318,8 @@ function createQuorum(
   return new Quorum({
     self,
     store,
-    transport: createLinkTransport({ endpoint, clock, self }),
+    transport: createLinkTransport({ endpoint, clock, self, guard: forks }),
+    onConflict: (leader) => forks.onConflict(leader),
     stateMachine: state,
     clock,
     random,

@@ -245,6 +245,7 @@ class NodeLifecycle {
     this.#endpoint = createLinkEndpoint({
       ...this.#runtime,
       identity: { ...ids, ...featureLevels },
+      metadataRevision: () => this.#controller?.image.history.revision,
       configuredPeers: quorum,
       timings: { hangUpMs: sessionMs },
     });

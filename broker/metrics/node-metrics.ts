@@ -152,6 +152,11 @@ function addQuorumGauges(registry: MetricsRegistry, node: NodeView): void {
     () => Number(node.isInTouch()),
   );
   registry.gauge(
+    'highwater_metadata_forked',
+    "1 if this node's controller has halted because the metadata has forked, else 0.",
+    () => Number(node.cluster().fork !== undefined),
+  );
+  registry.gauge(
     'highwater_voters_unresponsive',
     'Voters that have not responded for 5 s, for example because they are down or lost their storage. Reported by the active controller.',
     () => node.unresponsiveVoters(5_000),

@@ -64,6 +64,7 @@ interface ObservedController {
       readonly isActive: boolean;
     };
   };
+  readonly forks: { readonly problem: string | undefined };
   readonly repairs: { describe(): readonly RepairStatus[] };
   unresponsiveVoters(forMs: number): number;
 }
@@ -75,6 +76,8 @@ export interface ClusterStatus {
   readonly isStale: boolean;
   readonly controller: NodeId | undefined;
   readonly term: number;
+  /** Describes the fork of the metadata that has halted this node's controller, if any. */
+  readonly fork?: string | undefined;
 }
 
 /** Presents a node in the same way whichever roles it has. */
@@ -137,6 +140,7 @@ export function createNodeView(node: ObservedNode): NodeView {
         image: broker?.image ?? controller?.image ?? emptyImage,
         isStale: broker?.metadata.isStale ?? active === undefined,
         controller: active,
+        fork: controller?.forks.problem,
         term: broker?.metadata.term ?? controller?.quorum.status.term ?? 0,
       };
     },

@@ -102,13 +102,22 @@ export class ReplicaManager {
     return this.#drivers.values();
   }
 
-  /** Opens the assigned replicas. `image` must contain this broker's registration. */
-  async start(image: MetadataImage): Promise<void> {
+  /**
+   * Opens the assigned replicas. `image` must contain this broker's registration.
+   *
+   * Logs from the abandoned side of a fork can have other records at the same offsets and epochs, so
+   * they are quarantined and copied again. One stays if no other replica is eligible to lead.
+   */
+  async start(image: MetadataImage, wereAbandoned = false): Promise<void> {
     this.#image = image;
     this.#former.addEarlierProcess(image, this.#options.nodeId);
-    const assigned = Array.from(partitionsOn(image, this.#options.nodeId), partitionIdOf);
+    const hosted = partitionsOn(image, this.#options.nodeId);
+    const assigned = hosted.map(partitionIdOf);
+    const isLastCopy = ({ partition }: HostedPartition) =>
+      partition.isr.length + partition.elr.length === 0;
+    const kept = wereAbandoned ? hosted.filter(isLastCopy).map(partitionIdOf) : assigned;
     const opened = this.#provisioner
-      .quarantineUnassigned(assigned, () => this.#image === undefined)
+      .quarantineUnassigned(kept, () => this.#image === undefined)
       .then(() => this.#options.logs.replaceLost(assigned))
       .then(() => this.#open(assigned));
     // Shutdown must wait for this like any other task before it closes the logs.

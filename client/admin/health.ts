@@ -8,6 +8,8 @@ import {
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
 import { describeDegradation } from '../../proto/model/degradation.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import {
   describeHaltedReplicas,
   describeQuarantinedLogs,
@@ -37,7 +39,7 @@ export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
    * - `degraded`: the cluster needs attention, because a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are halted, out of sync or share a machine.
-   * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, or a coordinator cannot load.
+   * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, a coordinator cannot load, or the metadata has forked.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
@@ -66,11 +68,7 @@ export async function checkHealth(
   const { timeoutMs = defaultTimeoutMs } = withDurations(validateOptions(options, 'options'));
   const limits = { ...options, timeoutMs };
   const quorum = await calls.call(adminService.describeQuorum, {}, limits).catch(ignoreUnavailable);
-  if (quorum?.cluster === undefined)
-    return unknownHealth(
-      toClusterInfo(await calls.call(adminService.describeCluster, {}, limits)),
-      timeoutMs,
-    );
+  if (quorum?.cluster === undefined) return healthWithoutQuorum(context, limits);
   const cluster = toClusterInfo(quorum.cluster);
   const statuses = new Map<number, VoterHealth['status']>();
   for (const nodeId of quorum.responsive) statuses.set(nodeId, 'up');
@@ -116,6 +114,36 @@ export async function checkHealth(
   const findings = { problems, notes, voters, cluster, ...(backup && { backup }) };
   if (outages.length > 0) return { status: 'unavailable', ...findings };
   return { status: problems.length > 0 ? 'degraded' : 'healthy', ...findings };
+}
+
+async function healthWithoutQuorum(
+  context: ClientContext,
+  limits: RequestOptions & { readonly timeoutMs: number },
+): Promise<ClusterHealth> {
+  const [fork, described] = await Promise.all([
+    findFork(context, { ...limits, timeoutMs: Math.min(limits.timeoutMs, voteQueryMs) }),
+    context.calls
+      .call(adminService.describeCluster, {}, limits)
+      .catch((caught: unknown) => HighwaterError.from(caught)),
+  ]);
+  // A broker that was restarted during a fork has no metadata to describe.
+  if (described instanceof HighwaterError) {
+    if (fork === undefined) throw described;
+    throw new HighwaterError('CONTROLLER_NOT_AVAILABLE', fork, { details: { forked: 'true' } });
+  }
+  const health = unknownHealth(toClusterInfo(described), limits.timeoutMs);
+  return fork === undefined ? health : { ...health, status: 'unavailable', problems: [fork] };
+}
+
+/** Only controllers know of a fork. The longest report names the most nodes. */
+async function findFork(
+  context: ClientContext,
+  limits: RequestOptions,
+): Promise<string | undefined> {
+  const ask = (nodeId?: NodeId) =>
+    describeNode(context, { nodeId }, limits).catch(ignoreUnavailable);
+  const nodes = await Promise.all((await ask())?.knownNodes.map(ask) ?? []);
+  return nodes.flatMap((node) => node?.metadataFork ?? []).sort((a, b) => b.length - a.length)[0];
 }
 
 function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {

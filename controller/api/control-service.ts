@@ -39,6 +39,7 @@ import { brokerPresence, claimStampRenewal } from '../state/core/brokers/session
 import { decideProducerIds } from '../state/core/cluster.ts';
 import type { EventDraft } from '../state/core/decision.ts';
 import { type DecisionQueue, notActiveError } from '../state/decision-queue.ts';
+import type { ForkGuard } from '../state/fork-guard.ts';
 import type { MetadataStateMachine } from '../state/metadata-state-machine.ts';
 import type { RepairMonitor } from '../state/repair-monitor.ts';
 import { type AdminHandlers, AdminRequests } from './admin-requests.ts';
@@ -61,6 +62,7 @@ export interface ControlServiceOptions {
   readonly voters: VoterChanges;
   readonly journal: EventJournal;
   readonly connectedNodes: ConnectedNodes;
+  readonly forks: ForkGuard;
 }
 
 export function createControlService(options: ControlServiceOptions): LinkService {
@@ -99,6 +101,10 @@ export function createControlService(options: ControlServiceOptions): LinkServic
       serveMethod(controlMethods.readCallers, () =>
         Promise.resolve({ nodeIds: options.connectedNodes.nodeIds }),
       ),
+      brokerMethod(controlMethods.reportFork, (request) => {
+        options.forks.onReport(request);
+        return Promise.resolve({});
+      }),
       serveMethod(controlMethods.forward, (request) => adminRequests.handle(request)),
     ]),
   };

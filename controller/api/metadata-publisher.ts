@@ -5,15 +5,18 @@
  * Recent changes are kept up to a byte limit. A subscriber without flow-control credit is paused.
  * It resumes from its position, or from a snapshot if those changes have been evicted.
  */
+
 import {
   MetadataFrame,
   MetadataSubscribe,
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
 import { ChangeHistory } from '../../proto/metadata/change-history.ts';
+import { emptyHistory, type History } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { encodeRecords, type MetadataRecord } from '../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import type { NodeId } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 import { type Steps } from '../../proto/model/steps.ts';
 import { type Clock } from '../../proto/runtime/clock.ts';
@@ -39,22 +42,31 @@ const snapshotFrameBytes = 256 * 1024;
  */
 const maxChangesAtStartup = 1_000;
 
+interface PublisherOptions {
+  readonly logger: Logger;
+  readonly clock: Clock;
+  /** A subscriber gets nothing unless its history agrees with this controller's (rule B4.21). */
+  readonly forks?: { agreesWith(node: NodeId, history: History): boolean };
+}
+
 export class MetadataPublisher implements MetadataWatcher {
   readonly #stateMachine: MetadataStateMachine;
   readonly #logger: Logger;
   readonly #clock: Clock;
+  readonly #forks: PublisherOptions['forks'];
   readonly #subscribers = new Set<Subscriber>();
   readonly #historyBytes: number | undefined;
   #history: ChangeHistory;
 
   constructor(
     stateMachine: MetadataStateMachine,
-    { logger, clock }: { readonly logger: Logger; readonly clock: Clock },
+    { logger, clock, forks }: PublisherOptions,
     historyBytes?: number,
   ) {
     this.#stateMachine = stateMachine;
     this.#logger = logger;
     this.#clock = clock;
+    this.#forks = forks;
     this.#historyBytes = historyBytes;
     this.#history = new ChangeHistory(revision(0), historyBytes);
     stateMachine.watch(this);
@@ -83,6 +95,8 @@ export class MetadataPublisher implements MetadataWatcher {
   #accept(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
     const subscriber: Subscriber = {
       stream,
+      nodeId: peer.nodeId,
+      history: emptyHistory,
       position: undefined,
       snapshot: undefined,
       hasCredit: true,
@@ -99,7 +113,9 @@ export class MetadataPublisher implements MetadataWatcher {
     return {
       onFrame: (header) => {
         try {
-          subscriber.position = MetadataSubscribe.decode(header).revision;
+          const request = MetadataSubscribe.decode(header);
+          subscriber.position = request.revision;
+          subscriber.history = request.history ?? emptyHistory;
         } catch (caught) {
           const { message } = HighwaterError.from(caught);
           this.#logger.warn(
@@ -125,6 +141,7 @@ export class MetadataPublisher implements MetadataWatcher {
 
   *#publish(subscriber: Subscriber): Steps {
     if (subscriber.snapshot !== undefined) yield* sendSnapshot(subscriber, subscriber.snapshot);
+    if (this.#forks?.agreesWith(subscriber.nodeId, subscriber.history) === false) return;
     const { image } = this.#stateMachine;
     if (
       subscriber.position === undefined ||
@@ -158,6 +175,9 @@ export class MetadataPublisher implements MetadataWatcher {
 
 interface Subscriber {
   readonly stream: LinkStream;
+  readonly nodeId: NodeId;
+  /** Its history when it subscribed. That may be ahead of this controller's, and fork from it later. */
+  history: History;
   /** The last revision sent, or undefined until the subscription request arrives. */
   position: Revision | undefined;
   /** Must be sent completely before any further change. */

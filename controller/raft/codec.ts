@@ -25,7 +25,7 @@ interface RaftFrame {
   readonly payload: readonly Uint8Array[];
 }
 
-export function encodeMessage({ from, to, term, body }: Envelope): RaftFrame {
+export function encodeMessage({ from, to, term, body, history }: Envelope): RaftFrame {
   const [header] = RaftMessage.encode({
     fromNode: nodeIdOf(from),
     fromStorage: storageIdOf(from),
@@ -33,6 +33,7 @@ export function encodeMessage({ from, to, term, body }: Envelope): RaftFrame {
     toStorage: storageIdOf(to),
     term,
     body: messageBodyToWire(body),
+    history,
   });
   if (header === undefined)
     throw malformedError('encoding the Raft envelope produced no bytes; this is a bug');
@@ -50,6 +51,7 @@ export function decodeMessage(header: Uint8Array, payload: Uint8Array): Envelope
     to: voterId(message.toNode, message.toStorage),
     term: message.term,
     body: messageBodyFromWire(message.body, payload),
+    ...(message.history && { history: message.history }),
   };
 }
 

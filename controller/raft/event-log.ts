@@ -7,6 +7,9 @@ export class QuorumEventLog {
   /** The kinds of campaign logged since a leader was last known. */
   readonly #campaigns = new Set<'votes' | 'pre-votes'>();
 
+  /** The leader repeats a conflicting request with every heartbeat. */
+  #conflictingLeader: string | undefined;
+
   constructor(logger: Logger) {
     this.#logger = logger;
   }
@@ -17,6 +20,12 @@ export class QuorumEventLog {
    */
   log(raftEvent: RaftEvent): void {
     const { event, ...fields } = raftEvent;
+    if (raftEvent.event === 'quorum-log-conflict') {
+      if (raftEvent.leader === this.#conflictingLeader) return;
+      this.#conflictingLeader = raftEvent.leader;
+    }
+    if (event === 'quorum-log-conflict' || event === 'quorum-rolled-back')
+      return this.#logger.error(event, messages[event], fields);
     let isFirst = true;
     if (raftEvent.event === 'quorum-campaign') {
       const kind = raftEvent.isPreVote ? 'pre-votes' : 'votes';
@@ -38,6 +47,10 @@ const messages: Readonly<Record<RaftEvent['event'], string>> = {
     "Truncated uncommitted metadata log entries that conflict with the leader's log.",
   'quorum-snapshot-installed': 'Installed a metadata snapshot from the quorum leader.',
   'quorum-snapshot-rejected': 'Rejected a metadata snapshot from the quorum leader.',
+  'quorum-log-conflict':
+    "The quorum leader's log contradicts committed entries of this controller, which keeps them. See docs/operations/forked-metadata.md.",
+  'quorum-rolled-back':
+    'This controller once had more of the metadata log, so its data directory is an old copy. It will not vote or lead until a leader has brought it up to date.',
   'quorum-log-repaired':
     'Repaired the metadata log from the leader. This controller can vote and be elected again.',
 };

@@ -10,9 +10,9 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
-import type { LogIndex } from '../../proto/model/offset.ts';
+import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
 import { beginActivity } from '../../proto/runtime/activity.ts';
-import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
+import { type Clock, DeadlineTimer, type Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
@@ -50,6 +50,8 @@ export interface QuorumOptions {
   readonly roundTripMs?: () => number;
   /** Take a snapshot after this many bytes of applied entries. */
   readonly snapshotEveryBytes: number;
+  /** Called when the leader's log contradicts a committed entry. */
+  readonly onConflict?: (leader: VoterId) => void;
   /** Called at most once, when the driver has failed. The process must then exit. */
   readonly onFatal: (error: HighwaterError) => void;
 }
@@ -77,6 +79,10 @@ export class Quorum {
   #isRunning = false;
   #isStopped = false;
   readonly #timer: DeadlineTimer;
+  #storedCommitIndex: LogIndex;
+  /** Stores the commit index if no other write has done so within a heartbeat. */
+  #commitTimer: Timer | undefined;
+  #isHalted = false;
 
   constructor(options: QuorumOptions) {
     this.#options = options;
@@ -90,14 +96,19 @@ export class Quorum {
       random: this.#randomFraction(),
     });
     this.#stateMachine = new StateMachineDriver(options.stateMachine, options.snapshotEveryBytes);
+    this.#storedCommitIndex = this.#state.commitIndex;
     this.#spaceGuard = new SnapshotSpaceGuard(options);
     this.#timer = new DeadlineTimer(clock, () => this.#onTimer());
   }
 
-  /** Restores the state machine from the snapshot and connects to the other voters. */
+  /** Restores the state machine up to the stored commit index, and connects to the other voters. */
   start(): void {
     const { transport, store } = this.#options;
     if (store.loaded.snapshot !== undefined) this.#stateMachine.restore(store.loaded.snapshot);
+    const { log, commitIndex } = this.#state;
+    this.#stateMachine.apply(
+      log.between(logIndex(this.#stateMachine.appliedIndex + 1), commitIndex),
+    );
     transport.start({
       onMessage: (message, done) => this.#enqueueIfSpace({ kind: 'message', message }, done),
       onPeerLost: (peer) => this.#enqueue({ kind: 'peer-lost', peer }),
@@ -166,6 +177,17 @@ export class Quorum {
     await this.#changeVoters({ kind: 'remove', id });
   }
 
+  /** Stops this member from campaigning and leading, and stores why. No reason lets it again. */
+  halt(reason: Uint8Array | undefined): void {
+    this.#isHalted = reason !== undefined;
+    this.#enqueue({ kind: 'halt', reason });
+  }
+
+  /** Handles another node's knowledge that this member had flushed the committed entries up to `index`. */
+  expectStored(index: LogIndex): void {
+    if (index > this.#state.log.lastIndex) this.#enqueue({ kind: 'was-stored', index });
+  }
+
   /** Stops without notifying peers, like a crash. Pending requests fail with OUTCOME_UNKNOWN. */
   stop(): void {
     this.#shutDown(new HighwaterError('SHUTTING_DOWN', 'the controller is stopping'));
@@ -230,7 +252,7 @@ export class Quorum {
     }
     this.#send(early);
     if (persists.length > 0) {
-      await this.#options.store.persist(persists);
+      await this.#persist(persists);
       if (this.#isStopped) return;
       const { last } = state.log;
       if (last.index > state.flushedIndex) this.#enqueue({ kind: 'flushed', last });
@@ -247,7 +269,24 @@ export class Quorum {
     for (const { done } of taken) done?.();
     this.#requests.onApplied(this.#stateMachine.appliedIndex);
     this.#maybeSnapshot();
+    this.#storeCommitIndexSoon();
     this.#notifyWatchers(before);
+  }
+
+  #persist(effects: readonly PersistEffect[]): Promise<void> {
+    this.#storedCommitIndex = this.#state.commitIndex;
+    return this.#options.store.persist(effects, this.#storedCommitIndex);
+  }
+
+  /** Nothing waits for this write, because a change would then take two flushes instead of one. */
+  #storeCommitIndexSoon(): void {
+    const { clock, timing } = this.#options;
+    if (this.#state.commitIndex === this.#storedCommitIndex) return;
+    this.#commitTimer ??= clock.after(timing.heartbeatMs, () => {
+      this.#commitTimer = undefined;
+      if (this.#isStopped || this.#state.commitIndex === this.#storedCommitIndex) return;
+      this.#persist([]).catch((caught: unknown) => this.#fail(HighwaterError.from(caught)));
+    });
   }
 
   #send(effects: readonly SendEffect[]): void {
@@ -278,6 +317,8 @@ export class Quorum {
         return;
       case 'event':
         this.#events.log(effect.event);
+        if (effect.event.event === 'quorum-log-conflict')
+          this.#options.onConflict?.(effect.event.leader);
         // The next leader may either commit or truncate the pending proposals.
         if (effect.event.event === 'quorum-stepped-down') this.#requests.onLeadershipLost();
         return;
@@ -285,7 +326,8 @@ export class Quorum {
   }
 
   #maybeSnapshot(): void {
-    const steps = this.#stateMachine.maybeSnapshot();
+    // The state machine of a halted member may have refused entries.
+    const steps = this.#isHalted ? undefined : this.#stateMachine.maybeSnapshot();
     if (steps === undefined) return;
     runSteps(schedulerOf(this.#options.clock).background, steps).then(
       (taken) => {
@@ -326,6 +368,7 @@ export class Quorum {
     this.#isStopped = true;
     this.#queue = [];
     this.#timer.cancel();
+    this.#commitTimer?.cancel();
     this.#options.transport.close();
     this.#requests.failAll(error);
   }

@@ -39,6 +39,7 @@ export const snapshotKey = Buffer.from('snapshot');
 export interface LogBounds {
   readonly base: { readonly index: LogIndex; readonly term: HardState['term'] };
   readonly lastIndex: LogIndex;
+  readonly commitIndex?: LogIndex | undefined;
 }
 
 /** Big-endian, so that keys sort in index order. */
@@ -55,11 +56,12 @@ export function chunkKey(index: LogIndex, chunk: number): Buffer {
   return key;
 }
 
-export function encodeHardState({ term, vote, damage }: HardState): Buffer {
+export function encodeHardState({ term, vote, damage, halt }: HardState): Buffer {
   return withChecksum(
     encodeStored(QuorumVoteRow, {
       term,
       vote: vote === undefined ? undefined : identityToWire(vote),
+      halt: halt && Buffer.from(halt),
       damage:
         damage === undefined
           ? undefined
@@ -73,10 +75,11 @@ export function encodeHardState({ term, vote, damage }: HardState): Buffer {
 
 export function decodeHardState(value: Uint8Array): HardState | undefined {
   return decodeChecked(value, (bytes) => {
-    const { term, vote, damage } = QuorumVoteRow.decode(bytes);
+    const { term, vote, damage, halt } = QuorumVoteRow.decode(bytes);
     return {
       term,
       vote: vote === undefined ? undefined : voterFromWire(vote).id,
+      ...(halt && { halt: Buffer.from(halt) }),
       damage:
         damage === undefined
           ? undefined
@@ -85,16 +88,16 @@ export function decodeHardState(value: Uint8Array): HardState | undefined {
   });
 }
 
-export function encodeBounds({ base, lastIndex }: LogBounds): Buffer {
+export function encodeBounds({ base, ...ends }: LogBounds): Buffer {
   return withChecksum(
-    encodeStored(QuorumBoundsRow, { baseIndex: base.index, baseTerm: base.term, lastIndex }),
+    encodeStored(QuorumBoundsRow, { baseIndex: base.index, baseTerm: base.term, ...ends }),
   );
 }
 
 export function decodeBounds(value: Uint8Array): LogBounds | undefined {
   return decodeChecked(value, (bytes) => {
-    const { baseIndex, baseTerm, lastIndex } = QuorumBoundsRow.decode(bytes);
-    return { base: { index: baseIndex, term: baseTerm }, lastIndex };
+    const { baseIndex, baseTerm, ...ends } = QuorumBoundsRow.decode(bytes);
+    return { base: { index: baseIndex, term: baseTerm }, ...ends };
   });
 }
 

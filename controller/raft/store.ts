@@ -40,7 +40,7 @@ export interface QuorumStore {
   readonly loaded: LoadedQuorum;
   readonly recovery: QuorumRecovery;
   /** Writes and flushes the effects atomically. A rejection is fatal (rule B5.2). */
-  persist(effects: readonly PersistEffect[]): Promise<void>;
+  persist(effects: readonly PersistEffect[], commitIndex?: LogIndex): Promise<void>;
 }
 
 /** Loads the store and commits any repairs, so that damage is marked before the member can vote. */
@@ -52,8 +52,8 @@ export async function openQuorumStore(store: KeyValueStore): Promise<QuorumStore
   return {
     loaded,
     recovery,
-    persist(effects) {
-      const batch = new WriteBatch(bounds);
+    persist(effects, commitIndex = loaded.commitIndex) {
+      const batch = new WriteBatch({ ...bounds, commitIndex });
       for (const effect of effects) batch.add(effect);
       bounds = batch.bounds;
       return store.commit(batch.changes());
@@ -68,15 +68,17 @@ class WriteBatch {
   #base: LogPosition;
   #lastIndex: LogIndex;
   #hardState: Buffer | undefined;
+  readonly #commitIndex: LogIndex | undefined;
 
   constructor(bounds: LogBounds) {
     this.#base = bounds.base;
+    this.#commitIndex = bounds.commitIndex;
     this.#lastIndex = bounds.lastIndex;
     this.#durableBefore = bounds.lastIndex;
   }
 
   get bounds(): LogBounds {
-    return { base: this.#base, lastIndex: this.#lastIndex };
+    return { base: this.#base, lastIndex: this.#lastIndex, commitIndex: this.#commitIndex };
   }
 
   add(effect: PersistEffect): void {
@@ -153,6 +155,8 @@ export interface LoadedQuorum {
   readonly snapshot: Snapshot | undefined;
   readonly base: LogPosition;
   readonly entries: readonly LogEntry[];
+  /** Entries up to here are committed, so no leader may replace them. */
+  readonly commitIndex?: LogIndex | undefined;
 }
 
 /** The findings of startup recovery. */
@@ -204,13 +208,14 @@ export function loadQuorum(store: KeyValueStore): LoadResult {
   const isDamaged = last < lostTo || snapshot === 'damaged';
   const kept = entries.filter(({ index }) => index <= lostTo);
   const marked = isDamaged ? withDamage(hard, lostTo) : hard;
+  const end = kept.at(-1)?.index ?? base.index;
   const loaded = {
     hard: marked,
     snapshot: snapshot === 'damaged' ? undefined : snapshot,
     base,
     entries: kept,
+    commitIndex: logIndex(Math.min(bounds?.commitIndex ?? 0, end)),
   };
-  const end = kept.at(-1)?.index ?? base.index;
   const torn = stray + entries.length - kept.length;
   const isRebased = bounds !== undefined && base.index !== bounds.base.index;
   const damagedFrom = isDamaged ? logIndex(end + 1) : undefined;
@@ -317,7 +322,7 @@ function withDamage(hard: HardState, lostTo: number): HardState {
 /** Builds one commit that quarantines or deletes bad rows and updates the marker and bounds. */
 function buildRepairs(
   store: KeyValueStore,
-  { hard, snapshot, base, entries }: LoadedQuorum,
+  { hard, snapshot, base, entries, commitIndex }: LoadedQuorum,
   isDamaged: boolean,
 ): readonly KeyValueChange[] {
   const lastIndex = entries.at(-1)?.index ?? base.index;
@@ -325,7 +330,7 @@ function buildRepairs(
   const changes: KeyValueChange[] = [
     { table: 'quorum-log', key: from, removeTo: entryKey(Number.MAX_SAFE_INTEGER) },
     { table: 'quorum-log', key: entryKey(0), removeTo: entryKey(base.index + 1) },
-    { table: 'quorum', key: boundsKey, value: encodeBounds({ base, lastIndex }) },
+    { table: 'quorum', key: boundsKey, value: encodeBounds({ base, lastIndex, commitIndex }) },
     { table: 'quorum', key: hardStateKey, value: encodeHardState(hard) },
   ];
   if (!isDamaged) return changes;

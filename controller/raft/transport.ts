@@ -9,6 +9,7 @@
  * Delivery is best effort, since the core retries. Messages to a peer without flow-control credit
  * are dropped, and `onPeerLost` fires once it has credit again.
  */
+import type { History } from '../../proto/metadata/history.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkCloseReason,
@@ -43,11 +44,20 @@ const maxBufferedMessages = 16;
 /** The delay before reopening a stream that a running peer rejected or closed quickly. */
 const reopenDelayMs = 100;
 
-export function createLinkTransport(options: {
+/** Compares the members' metadata histories before a message reaches the core. */
+export interface MessageGuard {
+  historyFor(peer: VoterId): History | undefined;
+  admits(message: Envelope): boolean;
+}
+
+interface LinkTransportOptions {
   readonly endpoint: LinkEndpoint;
   readonly clock: Clock;
   readonly self: VoterId;
-}): QuorumTransport {
+  readonly guard?: MessageGuard;
+}
+
+export function createLinkTransport(options: LinkTransportOptions): QuorumTransport {
   return new LinkTransport(options);
 }
 
@@ -66,12 +76,14 @@ class LinkTransport implements QuorumTransport {
   readonly #endpoint: LinkEndpoint;
   readonly #clock: Clock;
   readonly #self: VoterId;
+  readonly #guard: MessageGuard | undefined;
   readonly #outgoing = new Map<VoterId, OutgoingStream>();
   readonly #incoming = new Map<VoterId, LinkStream>();
   #handlers: QuorumTransportHandlers | undefined;
   #isClosed = false;
 
-  constructor(options: { endpoint: LinkEndpoint; clock: Clock; self: VoterId }) {
+  constructor(options: LinkTransportOptions) {
+    this.#guard = options.guard;
     this.#endpoint = options.endpoint;
     this.#clock = options.clock;
     this.#self = options.self;
@@ -103,7 +115,8 @@ class LinkTransport implements QuorumTransport {
   send(message: Envelope): void {
     const outgoing = this.#outgoing.get(message.to);
     const incoming = this.#incoming.get(message.to);
-    const { header, payload } = encodeMessage(message);
+    const history = this.#guard?.historyFor(message.to);
+    const { header, payload } = encodeMessage({ ...message, history });
     const usesIncoming =
       incoming !== undefined && outgoing?.openedMs === undefined && isReplicationResponse(message);
     if (outgoing === undefined || usesIncoming) {
@@ -190,7 +203,9 @@ class LinkTransport implements QuorumTransport {
           stream.close();
           return;
         }
-        this.#handlers?.onMessage(message, () => stream.consumed(payload.length));
+        const done = (): void => stream.consumed(payload.length);
+        if (this.#guard?.admits(message) === false) done();
+        else this.#handlers?.onMessage(message, done);
       },
     };
   }

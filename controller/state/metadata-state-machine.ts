@@ -7,6 +7,7 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { eachRecord, encodeRecords } from '../../proto/metadata/records.ts';
 import {
   incompatibilityReason,
+  isForeignChange,
   type ReplayResult,
   replay,
   replaySnapshot,
@@ -29,6 +30,8 @@ export interface MetadataWatcher {
   onChange(change: AppliedChange): void;
   /** Called when a snapshot has replaced the image. */
   onRestored(image: MetadataImage): void;
+  /** Called for a committed change that continues another history. It is not applied. */
+  onForeignChange?(): void;
 }
 
 export class MetadataStateMachine implements QuorumStateMachine {
@@ -64,6 +67,10 @@ export class MetadataStateMachine implements QuorumStateMachine {
 
   #applyCommand(index: LogIndex, bytes: Uint8Array): void {
     const result = replay(this.#image, revision(index), eachRecord(bytes));
+    if (isForeignChange(result)) {
+      for (const watcher of this.#watchers) watcher.onForeignChange?.();
+      return;
+    }
     if (result.rejected !== undefined) {
       const { kind, reason } = result.rejected;
       this.#logger.error(

@@ -1,6 +1,6 @@
 /**
  * Rebuilds the quorum from one surviving controller after a majority has permanently lost its
- * storage. This runs only when an operator calls `cluster recover`.
+ * storage, or to end a fork with that controller's history. This runs only when an operator calls `cluster recover`.
  *
  * Changes committed beyond the survivor's log are lost, but brokers and clients may have seen them.
  * Recovery therefore makes sure that no number from the lost history is reused:
@@ -16,6 +16,8 @@
  * - Producer IDs skip past any blocks that may have been allocated.
  */
 
+import { Fork } from '../../proto/generated/highwater/metadata/v1/records.ts';
+import { recoveredHistory } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { recoveryEpochJump, recoveryRevisionJump } from '../../proto/metadata/quorum-recovery.ts';
 import {
@@ -26,12 +28,14 @@ import {
 } from '../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import { producerId } from '../../proto/model/ids.ts';
 import {
   type LogIndex,
   leaderEpoch,
   logIndex,
   partitionEpoch,
+  revision,
   type Term,
   term,
 } from '../../proto/model/offset.ts';
@@ -51,6 +55,8 @@ export interface ControllerStoreSummary {
   readonly damagedFrom: LogIndex | undefined;
   readonly voters: readonly Voter[];
   readonly image: MetadataImage;
+  /** The fork that has halted this controller, if any. */
+  readonly fork: Fork | undefined;
 }
 
 /** More producer IDs than the lost history can have allocated. */
@@ -79,23 +85,46 @@ export function inspectControllerStore(store: KeyValueStore): ControllerStoreSum
     damagedFrom: hard.damage === undefined ? undefined : logIndex(last.index + 1),
     voters: configured?.kind === 'config' ? configured.voters : (snapshot?.voters ?? []),
     image: stateMachine.image,
+    fork: hard.halt && Fork.decode(hard.halt),
   };
 }
 
 /** Durably makes `self` the only voter. */
 export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Promise<void> {
+  await restartLog(store, inspectControllerStore(store), [self]);
+}
+
+/**
+ * Durably ends a fork with this controller's history. The voters stay: the others are halted, and
+ * accept nothing but a recovered history.
+ */
+export async function chooseHistory(store: KeyValueStore): Promise<void> {
   const summary = inspectControllerStore(store);
+  if (summary.fork === undefined)
+    throw new HighwaterError(
+      'INVALID_CONFIG',
+      'this controller knows of no fork, so there is no history to choose; start it with the other nodes and run "highwater cluster health"',
+    );
+  await restartLog(store, summary, summary.voters);
+}
+
+async function restartLog(
+  store: KeyValueStore,
+  summary: ControllerStoreSummary,
+  voters: readonly Voter[],
+): Promise<void> {
   if (summary.image.clusterId === undefined)
     throw new HighwaterError(
       'CORRUPT_LOG',
       "this controller's metadata is unreadable, so recovering from it would lose all topics; choose another surviving controller",
     );
   const newTerm = term(Math.max(summary.term, summary.lastTerm) + recoveryEpochJump);
-  const data = Buffer.from(encodeChange(recoveredRecords(summary.image, self)));
+  const index = logIndex(summary.lastIndex + recoveryRevisionJump);
+  const data = Buffer.from(encodeChange(recoveredRecords(withNewHistory(summary, index), voters)));
   const snapshot = {
-    index: logIndex(summary.lastIndex + recoveryRevisionJump),
+    index,
     term: newTerm,
-    voters: [self],
+    voters,
     bytes: data.length,
     checksum: crc32c(data),
     data,
@@ -105,6 +134,16 @@ export async function recoverAsSoleVoter(store: KeyValueStore, self: Voter): Pro
     { kind: 'persist-hard-state', hard: { term: newTerm, vote: undefined, damage: undefined } },
     { kind: 'install-snapshot', snapshot },
   ]);
+}
+
+/** Recoveries from different histories get different IDs, so they too are recognized as a fork. */
+function withNewHistory({ image, fork }: ControllerStoreSummary, index: LogIndex): MetadataImage {
+  if (!hasLevel2(image.featureLevel)) return image;
+  const span = {
+    id: crc32c(Buffer.from(`${index}`), image.history.digest),
+    isChoice: fork !== undefined,
+  };
+  return { ...image, history: recoveredHistory(image.history, revision(index), span) };
 }
 
 /** Producer IDs are rewritten below, and broker states are restored by heartbeats. */
@@ -117,9 +156,9 @@ const omittedRecordKinds: ReadonlySet<string | undefined> = new Set([
 /** Yields the image's snapshot records, with counters raised above the lost history. */
 function* recoveredRecords(
   image: MetadataImage,
-  { nodeId, storageId, host, port }: Voter,
+  members: readonly Voter[],
 ): IterableIterator<MetadataRecord> {
-  const voters = [{ nodeId, storageId, host, port, isLearner: false }];
+  const voters = members.map(({ id: _id, ...voter }) => ({ ...voter, isLearner: false }));
   for (const original of snapshotRecords(image)) {
     const { body } = original;
     if (body?.kind === 'clusterFormed') yield record('clusterFormed', { ...body.value, voters });

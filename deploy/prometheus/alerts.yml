@@ -9,6 +9,13 @@ groups:
           severity: critical
         annotations:
           summary: "Some partitions have no leader. Run highwater topic describe to see which replicas they are waiting for."
+      - alert: HighwaterMetadataForked
+        expr: max(highwater_metadata_forked) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: "The metadata has two histories, and cannot change until you choose one. Run highwater cluster health, and see docs/operations/forked-metadata.md."
       - alert: HighwaterCoordinatorFailed
         expr: sum(highwater_coordinators_failed) > 0
         for: 30s

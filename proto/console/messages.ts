@@ -30,6 +30,8 @@ export interface StateMessage {
   readonly isStale: boolean;
   readonly controller: number | null;
   readonly term: number;
+  /** Describes the fork of the metadata that has halted the controllers, if any. */
+  readonly fork?: string;
   /** Always the complete list. */
   readonly nodes: readonly NodeRow[];
   readonly topics: readonly TopicRow[];

@@ -15,6 +15,7 @@
  * |     72 |     4 | lowest supported feature level                               |
  * |     76 |     4 | highest supported feature level                              |
  * |     80 |     4 | initial credit of each stream towards the sender, in bytes   |
+ * |     84 |     8 | optional: metadata revision that the sender has stored       |
  *
  * Later versions may append fields, which older readers skip. The dialling side sends first. The
  * other side replies even if it rejects the peer, so that both can log the mismatch.
@@ -51,10 +52,12 @@ export type HelloMismatch = 'cluster ID mismatch' | 'node ID mismatch' | 'no com
 /** Preface and hello as one buffer. */
 export function encodeHello(hello: Hello): Buffer {
   const { identity } = hello;
-  const bytes = Buffer.alloc(prefaceBytes + helloBytes);
+  const { metadataRevision = 0 } = identity;
+  const length = helloBytes + (metadataRevision > 0 ? 8 : 0);
+  const bytes = Buffer.alloc(prefaceBytes + length);
   magic.copy(bytes, 0);
   bytes.writeUInt16BE(wireVersion, 4);
-  bytes.writeUInt16BE(helloBytes, 6);
+  bytes.writeUInt16BE(length, 6);
   writeUuid(bytes, identity.clusterId, 8);
   writeUuid(bytes, identity.storageId, 24);
   writeUuid(bytes, identity.incarnationId, 40);
@@ -63,6 +66,7 @@ export function encodeHello(hello: Hello): Buffer {
   bytes.writeUInt32BE(identity.minFeatureLevel, 72);
   bytes.writeUInt32BE(identity.maxFeatureLevel, 76);
   bytes.writeUInt32BE(hello.streamCreditBytes, 80);
+  if (metadataRevision > 0) bytes.writeBigUInt64BE(BigInt(metadataRevision), 84);
   return bytes;
 }
 
@@ -85,7 +89,8 @@ function decodeBody(bytes: Buffer, used: number): HelloResult {
   const minFeatureLevel = bytes.readUInt32BE(72);
   const maxFeatureLevel = bytes.readUInt32BE(76);
   const streamCreditBytes = bytes.readUInt32BE(80);
-  if (!isNodeId(sender) || !isNodeId(recipient)) return { kind: 'malformed' };
+  const stored = used >= 92 ? bytes.readBigUInt64BE(84) : 0n;
+  if (!isPositiveInteger(sender) || !isPositiveInteger(recipient)) return { kind: 'malformed' };
   if (minFeatureLevel > maxFeatureLevel || streamCreditBytes === 0) return { kind: 'malformed' };
   const identity: PeerIdentity = {
     clusterId: clusterId(readUuid(bytes, 8)),
@@ -94,6 +99,7 @@ function decodeBody(bytes: Buffer, used: number): HelloResult {
     incarnationId: incarnationId(readUuid(bytes, 40)),
     minFeatureLevel,
     maxFeatureLevel,
+    ...(isPositiveInteger(stored) && { metadataRevision: Number(stored) }),
   };
   const hello = { identity, recipient: nodeId(Number(recipient)), streamCreditBytes };
   return { kind: 'hello', hello, used };
@@ -124,7 +130,7 @@ export function findMismatch(
   return undefined;
 }
 
-function isNodeId(value: bigint): boolean {
+function isPositiveInteger(value: bigint): boolean {
   return value >= 1n && value <= BigInt(Number.MAX_SAFE_INTEGER);
 }
 

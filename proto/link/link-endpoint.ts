@@ -42,6 +42,8 @@ const failureLogIntervalMs = 10_000;
 export interface LinkEndpointOptions {
   /** Fixed for the endpoint's lifetime. A node creates a new endpoint after joining a cluster. */
   readonly identity: PeerIdentity;
+  /** Supplies `PeerIdentity.metadataRevision` for each new link. */
+  readonly metadataRevision?: () => number | undefined;
   readonly network: WireNetwork;
   readonly clock: Clock;
   readonly random: Random;
@@ -162,7 +164,7 @@ class Endpoint implements LinkEndpoint {
     const { clock, identity } = this.#options;
     const session = new LinkSession({
       clock,
-      local: identity,
+      local: { ...identity, metadataRevision: this.#options.metadataRevision?.() },
       timings: this.#timings,
       dialled,
       findAcceptor: (kind) => this.#acceptors.get(kind),

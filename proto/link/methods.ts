@@ -43,6 +43,7 @@ export const controlMethods = defineMethods('control', {
   readEvents: [8, control.ReadEventsRequest, control.ReadEventsResponse],
   readCommitted: [9, control.ReadCommittedRequest, control.ReadCommittedResponse],
   readCallers: [11, control.ReadCallersRequest, control.ReadCallersResponse],
+  reportFork: [12, control.ReportForkRequest, control.ReportForkResponse],
   reportHangingTransaction: [
     20,
     control.ReportHangingTransactionRequest,

@@ -2,6 +2,7 @@
  * The metadata image: the immutable state of the cluster at one revision, built by replaying
  * committed records. Images share unchanged parts, so keeping and comparing several is cheap.
  */
+
 import type {
   BrokerIntent,
   BrokerRegistered,
@@ -29,6 +30,7 @@ import type { Quota } from '../model/quotas.ts';
 import { noDefaults } from '../model/topic-defaults.ts';
 import { readTopicSettings, type TopicSettings } from '../model/topic-settings.ts';
 import type { RouteOwner, User } from '../model/users.ts';
+import { emptyHistory, type History } from './history.ts';
 import { countMachines } from './machines.ts';
 import { PersistentMap } from './persistent-map.ts';
 import { normalizeTopicName } from './topic-name.ts';
@@ -39,6 +41,8 @@ export interface MetadataImage {
   /** Undefined until the cluster is bootstrapped. */
   readonly clusterId: ClusterId | undefined;
   readonly featureLevel: number;
+  /** Empty below feature level 2. */
+  readonly history: History;
   readonly voters: readonly Voter[];
   readonly brokers: PersistentMap<NodeId, BrokerImage>;
   /** Dynamic broker settings, by node ID or `allBrokers`. */
@@ -149,6 +153,7 @@ export const emptyImage: MetadataImage = Object.freeze({
   revision: revision(0),
   clusterId: undefined,
   featureLevel: 0,
+  history: emptyHistory,
   voters: [],
   brokers: PersistentMap.empty<NodeId, BrokerImage>(),
   brokerConfigs: PersistentMap.empty<number, ReadonlyMap<string, string>>(),

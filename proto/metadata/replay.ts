@@ -6,6 +6,7 @@
  * 2. A change with an invalid record advances only the revision, and is reported.
  * 3. The input image is never modified.
  */
+
 import type {
   BrokerRegistered,
   MetadataRecord,
@@ -41,6 +42,7 @@ import {
   putTopic,
   sealDraft,
 } from './draft.ts';
+import { extendHistory } from './history.ts';
 import {
   type BrokerImage,
   defaultsFor,
@@ -131,6 +133,11 @@ export function incompatibilityReason({ image, rejected }: ReplayResult): string
   return `the metadata has a record that this version cannot read: ${rejected.reason}`;
 }
 
+/** Whether the change was decided on other metadata. Neither it nor any later one may be applied. */
+export function isForeignChange({ rejected }: ReplayResult): boolean {
+  return rejected?.kind === 'historyExtended' && !rejected.isUnreadable;
+}
+
 /** Applies records until one is rejected. */
 function* replayAll(
   draft: ImageDraft,
@@ -175,11 +182,7 @@ function replayBody(
     case 'brokerFenced':
       return updateBroker(draft, body.value, (broker) => ({ ...broker, state: 'fenced' }));
     case 'brokerUnfenced':
-      return updateBroker(draft, body.value, (broker) => ({
-        ...broker,
-        state: 'active',
-        storedEpoch: broker.brokerEpoch,
-      }));
+      return updateBroker(draft, body.value, unfenced);
     case 'brokerStopping':
       return updateBroker(draft, body.value, (broker) => ({ ...broker, state: 'stopping' }));
     case 'brokerStamped':
@@ -210,6 +213,9 @@ function replayBody(
       return updateTopic(draft, body);
     case 'clusterFormed':
       return initializeCluster(draft, body.value);
+    case 'historyExtended':
+    case 'historyRestored':
+      return setHistory(draft, body);
     case 'featureLevelFinalized':
       return setFeatureLevel(draft, body.value.level);
     case 'votersChanged':
@@ -292,6 +298,10 @@ function updateBroker(
   if (typeof after === 'string') return after;
   draft.brokers = draft.brokers.set(target.nodeId, after, draft.owner);
   return undefined;
+}
+
+function unfenced(broker: BrokerImage): BrokerImage {
+  return { ...broker, state: 'active', storedEpoch: broker.brokerEpoch };
 }
 
 function withStamp(broker: BrokerImage, storageStamp: number): BrokerImage | string {
@@ -430,6 +440,17 @@ function initializeCluster(
   if (draft.clusterId !== undefined) return `the cluster already has ID ${draft.clusterId}`;
   if (!isUuid(clusterId)) return 'the cluster ID is not a UUID';
   Object.assign(draft, { clusterId, voters, featureLevel });
+  return undefined;
+}
+
+function setHistory(
+  draft: ImageDraft,
+  { kind, value }: Extract<MetadataRecord['body'], { kind: `history${string}` }>,
+): string | undefined {
+  const history =
+    kind === 'historyRestored' ? value : extendHistory(draft.history, draft.revision, value);
+  if (history === undefined) return 'the change continues another history';
+  draft.history = history;
   return undefined;
 }
 

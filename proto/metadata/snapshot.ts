@@ -13,6 +13,7 @@ const partitionsPerRecord = 1000;
 export function* snapshotRecords(image: MetadataImage): IterableIterator<MetadataRecord> {
   const { clusterId, voters, featureLevel, nextProducerId } = image;
   if (clusterId !== undefined) yield record('clusterFormed', { clusterId, voters, featureLevel });
+  if (image.history.revision > 0) yield record('historyRestored', image.history);
   for (const broker of image.brokers.values()) yield* brokerRecords(broker);
   for (const [broker, config] of image.brokerConfigs.entries())
     yield record('brokerConfigChanged', { broker, config });

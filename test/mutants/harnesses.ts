@@ -34,6 +34,7 @@ import type * as Backups from '../sim/scenarios/backups.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Distant from '../sim/scenarios/distant-nodes.ts';
+import type * as Forks from '../sim/scenarios/forks.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as LostLogs from '../sim/scenarios/lost-logs.ts';
@@ -242,6 +243,13 @@ export const harnesses: readonly Harness[] = [
       module.expectRepairFromElr('all', 'flipped bit'),
     ),
   },
+  scenarioHarness<typeof Forks>('fork', 'test/sim/scenarios/forks.ts', [
+    (module) => module.expectRollbackNoticed(),
+    (module) => module.expectCommittedEntriesKept(),
+    (module) => module.expectBrokerRevealsFork(),
+    (module) => module.expectForkHalts(true),
+    (module) => module.expectChosenHistoryReturns(2),
+  ]),
   {
     name: 'lost-logs',
     areas: ['lost-logs'],

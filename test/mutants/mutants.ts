@@ -11,6 +11,7 @@ import { controllerMutants } from './patches/controller.ts';
 import { degradationMutants } from './patches/degradation.ts';
 import { distanceMutants } from './patches/distance.ts';
 import { electionMutants } from './patches/election.ts';
+import { forkMutants } from './patches/fork.ts';
 import { formatMutants } from './patches/format.ts';
 import { groupMutants } from './patches/group.ts';
 import { kafkaGroupMutants } from './patches/kafka-group.ts';
@@ -45,6 +46,7 @@ export const mutants: readonly Mutant[] = [
   ...repairMutants,
   ...raftMutants,
   ...raftStoreMutants,
+  ...forkMutants,
   ...leaseMutants,
   ...distanceMutants,
   ...readinessMutants,

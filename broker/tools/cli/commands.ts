@@ -227,7 +227,7 @@ export const commands: readonly LazyCommand[] = [
   ...commandsIn(() => import('./recover-command.ts'), {
     clusterRecoverCommand: [
       'cluster recover',
-      'Rebuild the quorum from one stopped controller after losing a majority.',
+      'Rebuild the quorum from one stopped controller after a lost majority or a fork.',
     ],
   }),
   ...commandsIn(() => import('./restore-commands.ts'), {

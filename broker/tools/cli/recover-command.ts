@@ -1,5 +1,6 @@
 /**
- * `highwater cluster recover`: rebuilds the quorum from one controller after a majority is lost.
+ * `highwater cluster recover`: rebuilds the quorum from one controller, after a majority is lost or
+ * the metadata has forked.
  */
 
 import { resolve } from 'node:path';
@@ -11,11 +12,14 @@ import {
 } from '../../../client/cli/command.ts';
 import { type Voter, voterId } from '../../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../../controller/raft/store.ts';
+import { describeFork } from '../../../controller/state/core/fork.ts';
 import {
   type ControllerStoreSummary,
+  chooseHistory,
   inspectControllerStore,
   recoverAsSoleVoter,
 } from '../../../controller/state/quorum-recovery.ts';
+import { describeHistory } from '../../../proto/metadata/history.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { parseAddress } from '../../../proto/model/node-settings.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
@@ -47,20 +51,31 @@ export const clusterRecoverCommand: Command = {
       name: 'accept-loss',
       description: 'Perform the recovery. Without this flag, only report what may be lost.',
     },
+    {
+      name: 'choose-history',
+      description:
+        "End a fork of the metadata with this controller's history, and keep the voters.",
+    },
   ],
   examples: [
     'highwater cluster recover --data ./data/node-1',
     'highwater cluster recover --data ./data/node-1 --accept-loss',
+    'highwater cluster recover --data ./data/node-2 --choose-history',
   ],
   run: (context) =>
     withStore(resolve(context.option('data') ?? './data'), async (store, identity) => {
       const survey = inspectControllerStore(store);
+      if (context.has('choose-history') && (context.has('accept-loss') || context.has('address')))
+        throw new UsageError('--choose-history cannot be combined with --accept-loss or --address');
+      if (context.has('choose-history')) return choose(context, store, survey);
       printReport(context, survey, identity);
       const self = survivingVoter(survey, identity, context.option('address'));
       if (!context.has('accept-loss')) {
-        context.output.print(
-          '\nNothing was changed. Run again with --accept-loss to perform the recovery.',
-        );
+        const next =
+          survey.fork === undefined
+            ? '--accept-loss to perform the recovery'
+            : '--choose-history to keep this history';
+        context.output.print(`\nNothing was changed. Run again with ${next}.`);
         return exitCodes.ok;
       }
       await recoverAsSoleVoter(store, self);
@@ -72,12 +87,25 @@ export const clusterRecoverCommand: Command = {
     }),
 };
 
+async function choose(
+  { output }: CommandContext,
+  store: KeyValueStore,
+  { image }: ControllerStoreSummary,
+): Promise<number> {
+  await chooseHistory(store);
+  const history = describeHistory(image.history);
+  if (output.isJson) output.value({ history });
+  output.print(`Chose history ${history}. Start all nodes with their data directories.
+Brokers that followed the other history will move their logs to quarantine/ and copy them again.`);
+  return exitCodes.ok;
+}
+
 function printReport(
   { output }: CommandContext,
   survey: ControllerStoreSummary,
   { nodeId, clusterId }: DirectoryIdentity,
 ) {
-  const { term, lastTerm, lastIndex, damagedFrom, voters, image } = survey;
+  const { term, lastTerm, lastIndex, damagedFrom, voters, image, fork } = survey;
   output.value({
     cluster: clusterId,
     nodeId,
@@ -89,7 +117,15 @@ function printReport(
     brokers: [...image.brokers.keys()],
     topics: image.topics.size,
     partitions: image.partitionCount,
+    ...(fork && {
+      history: describeHistory(image.history),
+      topicNames: image.topics
+        .values()
+        .map(({ name }) => name)
+        .sort(),
+    }),
   });
+  if (fork !== undefined) return output.print(`\n${describeFork(fork)}`);
   output.print(`
 Use this only if a majority of the voters (${voters.map((voter) => voter.nodeId).join(', ')}) have permanently lost their storage.
 If they can still be started, start them instead: that loses nothing.

@@ -45,8 +45,13 @@ export const clusterHealthCommand: Command = {
     const report = createReporter(context);
     // The outer loop waits for a cluster that is not up yet. A connected client reconnects itself.
     return repeat(context, report, () =>
-      withClient(context, ({ admin }) =>
-        repeat(context, report, async () => report(await admin.health({ signal: context.signal }))),
+      withClient(
+        context,
+        ({ admin }) =>
+          repeat(context, report, async () =>
+            report(await admin.health({ signal: context.signal })),
+          ),
+        { needsMetadata: false },
       ),
     );
   },
@@ -93,6 +98,8 @@ async function repeat(
   for (;;) {
     const code = await check().catch((caught: unknown) => {
       if (!(caught instanceof HighwaterError) || !caught.retriable) throw caught;
+      if (caught.details['forked'] !== undefined)
+        return report({ status: 'unavailable', problems: [caught.message], notes: [] });
       return report({
         status: 'unknown',
         problems: [`No broker reported: ${caught.message} [${caught.code}].`],

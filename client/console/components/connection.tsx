@@ -59,6 +59,7 @@ export function ConnectionBanner() {
   const { feed, cluster } = store;
   if (feed.kind === 'lost' && store.isFeedLost)
     return feed.status === 401 ? null : <LostFeed {...feed} />;
+  if (cluster.fork !== undefined) return <p class="banner">{cluster.fork}</p>;
   if (store.isHealthKnown || cluster.timestampMs === 0) return null;
   return (
     <p class="banner">

@@ -38,6 +38,7 @@ export interface ClusterState {
   isStale: boolean;
   controller: number | null;
   term: number;
+  fork?: string | undefined;
   nodes: readonly NodeRow[];
   readonly topics: Map<number, TopicRow>;
   /** Keyed by `topicHandle/partition`. */
@@ -90,8 +91,8 @@ export function applyMessage(state: ClusterState, message: FeedMessage): void {
 }
 
 function applyRows(state: ClusterState, message: StateMessage): void {
-  const { timestampMs, revision, isStale, controller, term, nodes } = message;
-  Object.assign(state, { timestampMs, revision, isStale, controller, term, nodes });
+  const { timestampMs, revision, isStale, controller, term, fork, nodes } = message;
+  Object.assign(state, { timestampMs, revision, isStale, controller, term, fork, nodes });
   let hasSetChanged = message.isFull || message.deletedTopics.length > 0;
   if (message.isFull) {
     state.topics.clear();

@@ -66,7 +66,12 @@ export type RaftEvent =
   | {
       readonly event: 'quorum-stepped-down';
       readonly term: Term;
-      readonly reason: 'higher-term' | 'majority-unreachable' | 'removed';
+      readonly reason:
+        | 'higher-term'
+        | 'majority-unreachable'
+        | 'removed'
+        | 'halted'
+        | 'rolled-back';
     }
   | { readonly event: 'quorum-following'; readonly term: Term; readonly leader: VoterId }
   | {
@@ -81,4 +86,6 @@ export type RaftEvent =
       readonly index: LogIndex;
       readonly reason: string;
     }
+  | { readonly event: 'quorum-log-conflict'; readonly leader: VoterId; readonly index: LogIndex }
+  | { readonly event: 'quorum-rolled-back'; readonly lastIndex: LogIndex; readonly had: LogIndex }
   | { readonly event: 'quorum-log-repaired'; readonly index: LogIndex };

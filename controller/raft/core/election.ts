@@ -203,6 +203,7 @@ function maybeBecomeLeader(ctx: StepContext): void {
  * one left with an up-to-date log (Raft dissertation §4.2.2).
  */
 function mayCampaign(state: RaftState): boolean {
+  if (state.hard.halt !== undefined) return false;
   const isUndamaged = state.hard.damage === undefined;
   const includesSelf = (configuration: Configuration) => isVoterIn(configuration, state.self);
   return (

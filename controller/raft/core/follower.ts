@@ -7,12 +7,18 @@
  * 3. The response is sent only after the entries are flushed (rule B4.3).
  */
 import { invariant } from '../../../proto/model/invariant.ts';
-import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
+import {
+  type LogIndex,
+  logIndex,
+  term as makeTerm,
+  type Term,
+} from '../../../proto/model/offset.ts';
 import { advanceCommit } from './commit.ts';
 import type { LogEntry, LogPosition } from './log.ts';
 import type { AppendRequest, Envelope, MessageBody } from './messages.ts';
 import type { RaftState } from './state.ts';
 import {
+  becomeFollower,
   emitEvent,
   patch,
   persistHardState,
@@ -26,7 +32,7 @@ export function onAppendRequest(ctx: StepContext, message: Envelope, request: Ap
   if (ctx.state.role.kind === 'leader' || !isWellFormed(message.term, request)) return;
   recordLeaderContact(ctx, message.from, request.commitIndex);
   const { state } = ctx;
-  if (conflictsWithCommitted(state, request)) return;
+  if (reportsConflict(ctx, message.from, [request.previous, ...request.entries])) return;
   const prefixEnd = matchingPrefixEnd(state, request);
   if (prefixEnd === undefined) {
     const { index: rejectedIndex, term } = request.previous;
@@ -38,16 +44,39 @@ export function onAppendRequest(ctx: StepContext, message: Envelope, request: Ap
   appendEntries(ctx, request.entries);
   // The log matches the leader's up to here. Later entries may be left over from an old leader.
   const matchIndex = logIndex(Math.max(prefixEnd, request.previous.index + request.entries.length));
-  maybeClearDamage(ctx, matchIndex);
+  const hasAllCommitted =
+    matchIndex >= request.commitIndex && ctx.state.log.termAt(request.commitIndex) === message.term;
+  maybeClearDamage(ctx, matchIndex, hasAllCommitted);
   advanceCommit(ctx, logIndex(Math.min(request.commitIndex, matchIndex)));
   reply(ctx, message.from, { kind: 'append-accepted', matchIndex, round: request.round });
 }
 
-/** Clears the damage marker once the leader has replaced all possibly lost entries (rule B4.12). */
-export function maybeClearDamage(ctx: StepContext, matchIndex: LogIndex): void {
+/**
+ * Marks the log as damaged if it lacks entries that it once had, as after a restore from an old copy.
+ * The member has then forgotten an unknown number of entries and terms (rule B4.22).
+ */
+export function onWasStored(ctx: StepContext, had: LogIndex): void {
+  const { hard, log } = ctx.state;
+  if (had <= Math.max(log.lastIndex, hard.damage?.lostTo ?? 0)) return;
+  becomeFollower(ctx, 'rolled-back');
+  const damage = { term: makeTerm(Number.MAX_SAFE_INTEGER), lostTo: Number.POSITIVE_INFINITY };
+  persistHardState(ctx, { ...hard, damage });
+  emitEvent(ctx, { event: 'quorum-rolled-back', lastIndex: log.lastIndex, had });
+}
+
+/**
+ * Clears the damage marker once the leader has replaced all possibly lost entries (rule B4.12). If
+ * their extent is unknown, that is when the log has all that the leader has committed in its term.
+ */
+export function maybeClearDamage(
+  ctx: StepContext,
+  matchIndex: LogIndex,
+  hasAllCommitted = false,
+): void {
   const { hard, log } = ctx.state;
   if (hard.damage === undefined) return;
-  const coversLoss = matchIndex >= hard.damage.lostTo;
+  const { lostTo } = hard.damage;
+  const coversLoss = Number.isFinite(lostTo) ? matchIndex >= lostTo : hasAllCommitted;
   // In a leader's log, all committed entries of earlier terms precede those of a later term.
   const isLaterTerm = (log.termAt(matchIndex) ?? 0) > hard.damage.term;
   if (!coversLoss && !isLaterTerm) return;
@@ -67,17 +96,23 @@ function matchingPrefixEnd(state: RaftState, { previous }: AppendRequest): LogIn
   return state.log.termAt(previous.index) === previous.term ? previous.index : undefined;
 }
 
-/** Whether the request conflicts with a committed entry. No legitimate leader sends that. */
-function conflictsWithCommitted(
-  { log, commitIndex }: RaftState,
-  { entries }: AppendRequest,
+/**
+ * Reports whether a position in the leader's log contradicts a committed entry. Only a quorum that
+ * has lost committed entries can elect such a leader (rule B4.21).
+ */
+export function reportsConflict(
+  ctx: StepContext,
+  leader: VoterId,
+  positions: readonly LogPosition[],
 ): boolean {
-  const committedTerm = log.termAt(commitIndex);
-  return entries.some(
-    ({ index, term }) =>
-      (index === commitIndex && term !== committedTerm) ||
-      (index === commitIndex + 1 && term < (committedTerm ?? 0)),
+  const { log, commitIndex } = ctx.state;
+  const committedTerm = log.termAt(commitIndex) ?? 0;
+  const conflict = positions.find(({ index, term }) =>
+    index > commitIndex ? term < committedTerm : term !== (log.termAt(index) ?? term),
   );
+  if (conflict === undefined) return false;
+  emitEvent(ctx, { event: 'quorum-log-conflict', leader, index: conflict.index });
+  return true;
 }
 
 /** Appends the entries that the log lacks, after truncating any conflicting suffix. */

@@ -4,6 +4,7 @@
  * `round` numbers a leader's heartbeat rounds within its term. Responses echo it, which proves that
  * the follower still recognized the leader after that round began.
  */
+import type { History } from '../../../proto/metadata/history.ts';
 import type { LogIndex, Term } from '../../../proto/model/offset.ts';
 import type { LogEntry, LogPosition } from './log.ts';
 import type { Voter, VoterId } from './voter.ts';
@@ -14,6 +15,8 @@ export interface Envelope {
   /** The sender's term. */
   readonly term: Term;
   readonly body: MessageBody;
+  /** Added and checked by the transport's guard. The core ignores it. */
+  readonly history?: History | undefined;
 }
 
 export type MessageBody =

@@ -17,7 +17,7 @@ import {
   onVoteRequest,
   onVoteResponse,
 } from './election.ts';
-import { onAppendRequest } from './follower.ts';
+import { onAppendRequest, onWasStored } from './follower.ts';
 import type { Input } from './inputs.ts';
 import {
   checkQuorum,
@@ -37,8 +37,11 @@ import { onSnapshotChunk, onSnapshotProgress, onSnapshotTaken } from './snapshot
 import type { HardState, RaftState, RaftTiming } from './state.ts';
 import {
   adoptTerm,
+  becomeFollower,
   createContext,
   latestConfiguration,
+  patch,
+  persistHardState,
   type StepContext,
   send,
 } from './step-context.ts';
@@ -53,6 +56,8 @@ export interface MemberOptions {
   /** The position before the first entry; at or before the snapshot. */
   readonly base: { readonly index: LogIndex; readonly term: HardState['term'] };
   readonly entries: readonly LogEntry[];
+  /** The stored commit index, if any. */
+  readonly commitIndex?: LogIndex | undefined;
   readonly now: number;
   readonly random: number;
 }
@@ -74,7 +79,9 @@ export function createMember(options: MemberOptions): RaftState {
     log,
     snapshot,
     configurations: [{ index: snapshotIndex, voters: snapshot?.voters ?? [] }, ...configurations],
-    commitIndex: snapshotIndex,
+    commitIndex: logIndex(
+      Math.max(snapshotIndex, Math.min(options.commitIndex ?? 0, log.lastIndex)),
+    ),
     flushedIndex: log.lastIndex,
     leader: undefined,
     leaderContactAt: Number.NEGATIVE_INFINITY,
@@ -144,9 +151,20 @@ function handleInput(ctx: StepContext, input: Input): void {
       return onPeerLost(ctx, input.peer);
     case 'peer-gone':
       return onPeerGone(ctx, input.peer);
+    case 'halt':
+      return onHalt(ctx, input.reason);
+    case 'was-stored':
+      return onWasStored(ctx, input.index);
     case 'snapshot-taken':
       return onSnapshotTaken(ctx, input);
   }
+}
+
+function onHalt(ctx: StepContext, halt: Uint8Array | undefined): void {
+  persistHardState(ctx, { ...ctx.state.hard, halt });
+  if (halt === undefined) return;
+  becomeFollower(ctx, 'halted');
+  patch(ctx, { leader: undefined });
 }
 
 function onTimer(ctx: StepContext): void {

@@ -11,7 +11,7 @@ import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { advanceCommit } from './commit.ts';
 import type { Snapshot } from './effects.ts';
-import { maybeClearDamage, reply } from './follower.ts';
+import { maybeClearDamage, reply, reportsConflict } from './follower.ts';
 import { entryBytes, LogView } from './log.ts';
 import type { Envelope, SnapshotChunk, SnapshotHead, SnapshotProgress } from './messages.ts';
 import { type Progress, recordContact } from './progress.ts';
@@ -122,6 +122,7 @@ export function onSnapshotChunk(ctx: StepContext, message: Envelope, chunk: Snap
   const { head, round } = chunk;
   if (ctx.state.role.kind === 'leader' || head.term > message.term) return;
   recordLeaderContact(ctx, message.from, head.index);
+  if (reportsConflict(ctx, message.from, [head])) return;
   const { commitIndex, timing } = ctx.state;
   if (head.index <= commitIndex) {
     patch(ctx, { incoming: undefined });

@@ -25,6 +25,8 @@ export interface HardState {
   readonly vote: VoterId | undefined;
   /** Set while acknowledged entries may be missing. Blocks voting and campaigning (rule B4.12). */
   readonly damage: Damage | undefined;
+  /** Why the member must not campaign or lead. Opaque to Raft (rule B4.21). */
+  readonly halt?: Uint8Array | undefined;
 }
 
 /** Upper bounds on the entries that a damaged log may have lost. */
@@ -62,7 +64,7 @@ export interface RaftState {
   readonly snapshot: Snapshot | undefined;
   /** The snapshot's configuration, followed by those in the log. The last one is in effect. */
   readonly configurations: readonly Configuration[];
-  /** Never decreases while running. Not persisted: it restarts at the snapshot's index. */
+  /** Never decreases while running. It is persisted late, so it may restart a little lower. */
   readonly commitIndex: LogIndex;
   /** The durable end of the log, which a leader uses as its own match index (rule B4.3). */
   readonly flushedIndex: LogIndex;

@@ -140,7 +140,7 @@ export function adoptTerm(ctx: StepContext, term: Term): void {
 /** Becomes a follower without changing the term. */
 export function becomeFollower(
   ctx: StepContext,
-  reason: 'higher-term' | 'majority-unreachable' | 'removed',
+  reason: Extract<RaftEvent, { event: 'quorum-stepped-down' }>['reason'],
 ): void {
   const role = leaderState(ctx);
   patch(ctx, { role: { kind: 'follower' } });

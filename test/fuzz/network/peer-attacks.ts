@@ -48,6 +48,7 @@ const requestTypes: Readonly<Record<keyof typeof controlMethods, string>> = {
   discover: 'DiscoverRequest',
   readCommitted: 'ReadCommittedRequest',
   readCallers: 'ReadCallersRequest',
+  reportFork: 'ReportForkRequest',
   allocateProducerIds: 'AllocateProducerIdsRequest',
   reportHangingTransaction: 'ReportHangingTransactionRequest',
   reportDroppedRecords: 'ReportDroppedRecordsRequest',

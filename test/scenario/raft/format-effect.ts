@@ -47,6 +47,10 @@ function formatEvent(event: Extract<Effect, { kind: 'event' }>['event']): string
       return `installs a snapshot at ${event.index}`;
     case 'quorum-snapshot-rejected':
       return `rejects a snapshot at ${event.index}: ${event.reason}`;
+    case 'quorum-log-conflict':
+      return `keeps committed entry ${event.index} against ${nodeIdOf(event.leader)}`;
+    case 'quorum-rolled-back':
+      return `once had entries up to ${event.had}`;
     case 'quorum-log-repaired':
       return `is repaired up to ${event.index}`;
   }

@@ -1,6 +1,7 @@
 /**
  * Checks committed partition metadata: all nodes agree at each revision (S22), epochs and revisions
- * never decrease (S9), and leader, ISR, ELR and suspects are consistent (S10).
+ * never decrease (S9), leader, ISR, ELR and suspects are consistent (S10), and the metadata neither
+ * forks nor is taken for forked (S100).
  */
 import type { RaftState } from '../../../controller/raft/core/state.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
@@ -44,6 +45,7 @@ export class MetadataChecker implements Checker {
   };
   /** Serialized partitions at each revision, from the first node that applied it. */
   readonly #atRevision = new Map<number, string>();
+  readonly #digests = new Map<number, number>();
   readonly #highest = new Map<string, PartitionState>();
   readonly #terms = new Map<number, number>();
 
@@ -95,6 +97,8 @@ export class MetadataChecker implements Checker {
       this.#checkImage('broker', node, running.broker?.image);
       this.#checkImage('controller', node, running.controller?.image);
       const state = running.controller?.quorum.state;
+      if (state?.hard.halt !== undefined)
+        throw new Violation('one-history', `node ${node.id} has halted because of a fork`);
       if (state?.role.kind === 'leader') this.#checkTerm(node.id, state.hard.term);
     }
   }
@@ -120,7 +124,15 @@ export class MetadataChecker implements Checker {
         this.name,
         `node ${node.id}: back from revision ${before.revision} to ${image.revision}`,
       );
+    this.#compareDigest(node, image);
     if (before?.topics !== image.topics) this.#comparePartitions(node, image);
+  }
+
+  #compareDigest({ id }: WatchedNode, { revision, history }: MetadataImage): void {
+    const known = this.#digests.get(revision) ?? history.digest;
+    this.#digests.set(revision, known);
+    if (known !== history.digest)
+      throw new Violation('one-history', `node ${id} has a different digest at ${revision}`);
   }
 
   #comparePartitions(node: WatchedNode, image: MetadataImage): void {

@@ -105,9 +105,9 @@ function trackDurableState(store: QuorumStore, member: Member, world: World): Qu
   member.durable = { hard, log: LogView.from(base, store.loaded.entries), snapshot };
   return {
     ...store,
-    persist: async (effects) => {
+    persist: async (effects, commitIndex) => {
       const { state } = member.quorum ?? {};
-      await store.persist(effects);
+      await store.persist(effects, commitIndex);
       if (state !== undefined) {
         member.durable = { hard: state.hard, log: state.log, snapshot: state.snapshot };
       }

@@ -4,6 +4,7 @@
  * Replicas that may have lost data are marked as suspect (rules 6.6, B3.10). That is committed in
  * the same change as the registration, so no election can run in between.
  */
+import { emptyHistory, type History, wasAbandoned } from '../../../../proto/metadata/history.ts';
 import {
   type BrokerImage,
   type HostedPartition,
@@ -46,6 +47,8 @@ export interface Registration {
   readonly minFeatureLevel: number;
   readonly maxFeatureLevel: number;
   readonly damaged: readonly TopicIdPartition[];
+  /** The metadata history under which the logs were written. */
+  readonly history?: History | undefined;
 }
 
 /** `'revision'` stands for the revision at which the registration commits, not yet known. */
@@ -70,7 +73,8 @@ export function decideRegistration(
   if (rejection !== undefined) return rejection;
 
   const storage = before === undefined ? 'known' : assessStorage(before, request);
-  const trustOf = assessLogs(request, storage);
+  const isAbandoned = wasAbandoned(request.history ?? emptyHistory, image.history);
+  const trustOf = isAbandoned ? (): LogTrust => 'suspect' : assessLogs(request, storage);
   const { records, counts } = releasePartitions(partitionsOn(image, nodeId), nodeId, trustOf);
   const { rack, host, port, peerHost, peerPort, minFeatureLevel, maxFeatureLevel, storageId } =
     request;
@@ -98,7 +102,7 @@ export function decideRegistration(
     reason: before === undefined ? 'first registration' : restartReasons[storage],
     details: { ...counts, damaged: request.damaged.length, cleanStop: String(request.cleanStop) },
   } as const;
-  const lost = lostVoterEvent(image, request, storage);
+  const lost = isAbandoned ? undefined : lostVoterEvent(image, request, storage);
   return decided(
     { brokerEpoch: 'revision' },
     records,
@@ -108,7 +112,7 @@ export function decideRegistration(
 
 /**
  * Warns when a voter's storage was replaced or rolled back, which nothing else would reveal. With a
- * new disk it no longer votes (rule B4.9). With an older copy it votes despite forgotten votes.
+ * new disk it no longer votes (rule B4.9). With an older copy it may have voted despite forgotten votes.
  */
 function lostVoterEvent(
   image: MetadataImage,

@@ -2355,6 +2355,8 @@ export interface DescribeNodeResponse {
   readonly nextEvent?: number | undefined;
   /** Metrics and events may have been left out because of the names in them. */
   readonly hidesNames: boolean;
+  /** Set while this controller is halted by a fork of the metadata: the histories, their nodes and what to do. */
+  readonly metadataFork?: string | undefined;
 }
 
 export const DescribeNodeResponse = {
@@ -2372,6 +2374,7 @@ export const DescribeNodeResponse = {
     for (const item of message.events) JournalEvent.write(item, writer.uint32(90).fork()).ldelim();
     if (message.nextEvent !== undefined) writeVarint64(writer.uint32(96), 'uint64', message.nextEvent);
     if (message.hidesNames) writer.uint32(104).bool(message.hidesNames);
+    if (message.metadataFork !== undefined) writer.uint32(162).string(message.metadataFork);
     return writer;
   },
   encode(message: DescribeNodeResponse): readonly Uint8Array[] {
@@ -2391,6 +2394,7 @@ export const DescribeNodeResponse = {
     const events_: JournalEvent[] = [];
     let nextEvent_: number | undefined = undefined;
     let hidesNames_: boolean = false;
+    let metadataFork_: string | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -2408,11 +2412,12 @@ export const DescribeNodeResponse = {
         case 90: checkListLimit(events_.length, 'events'); events_.push(JournalEvent.read(reader, beginNested(reader))); break;
         case 96: nextEvent_ = readVarint64(reader, 'uint64', 'next_event'); break;
         case 104: hidesNames_ = reader.bool(); break;
+        case 162: metadataFork_ = countValue(reader.string()); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, version: version_, timeMs: timeMs_, notReadyReasons: notReadyReasons_, voteRepair: voteRepair_, logLevel: logLevel_, knownNodes: knownNodes_, raft: raft_, settings: settings_, metrics: metrics_, events: events_, nextEvent: nextEvent_, hidesNames: hidesNames_ };
+    return { nodeId: nodeId_, version: version_, timeMs: timeMs_, notReadyReasons: notReadyReasons_, voteRepair: voteRepair_, logLevel: logLevel_, knownNodes: knownNodes_, raft: raft_, settings: settings_, metrics: metrics_, events: events_, nextEvent: nextEvent_, hidesNames: hidesNames_, metadataFork: metadataFork_ };
   },
   decode(bytes: Uint8Array): DescribeNodeResponse {
     return decodeMessage('DescribeNodeResponse', bytes, (reader) => DescribeNodeResponse.read(reader, reader.len));

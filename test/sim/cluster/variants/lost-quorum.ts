@@ -10,6 +10,7 @@ import {
   recoverAsSoleVoter,
 } from '../../../../controller/state/quorum-recovery.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import type { KeyValueStore } from '../../../../proto/runtime/key-value.ts';
 import { Violation } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
@@ -49,14 +50,25 @@ function rotate(nodes: readonly SimNode[], first: number): readonly SimNode[] {
 }
 
 /** Makes a stopped controller the sole voter, as `highwater cluster recover` does. */
-export async function recoverQuorumFrom(
+export function recoverQuorumFrom(
+  cluster: Pick<SimCluster, 'world'>,
+  node: Pick<SimNode, 'storage' | 'id'>,
+): Promise<void> {
+  return withMetaStore(cluster, node, (store) => {
+    const self = inspectControllerStore(store).voters.find(({ nodeId }) => nodeId === node.id);
+    if (self === undefined) throw new Violation('recovery', `node ${node.id} is not a voter`);
+    return recoverAsSoleVoter(store, self);
+  });
+}
+
+/** Opens the meta store of a stopped node. */
+export async function withMetaStore(
   { world }: Pick<SimCluster, 'world'>,
-  { storage, id }: Pick<SimNode, 'storage' | 'id'>,
+  { storage }: Pick<SimNode, 'storage'>,
+  work: (store: KeyValueStore) => Promise<void>,
 ): Promise<void> {
   const store = await openMetaStore(storage.mount(world.time.clock), '/data');
-  const self = inspectControllerStore(store).voters.find(({ nodeId }) => nodeId === id);
-  if (self === undefined) throw new Violation('recovery', `node ${id} is not a voter`);
-  await recoverAsSoleVoter(store, self);
+  await work(store);
   await store.close();
 }
 

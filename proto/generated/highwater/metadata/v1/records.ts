@@ -40,7 +40,7 @@ export const ElectionCause = {
 export interface MetadataRecord {
   /** Format version. Readers reject records with an unknown version. */
   readonly version: number;
-  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'brokerDegradationChanged'; readonly value: BrokerDegradationChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | { readonly kind: 'groupConfigChanged'; readonly value: GroupConfigChanged } | undefined;
+  readonly body: { readonly kind: 'clusterFormed'; readonly value: ClusterFormed } | { readonly kind: 'featureLevelFinalized'; readonly value: FeatureLevelFinalized } | { readonly kind: 'votersChanged'; readonly value: VotersChanged } | { readonly kind: 'brokerRegistered'; readonly value: BrokerRegistered } | { readonly kind: 'brokerFenced'; readonly value: BrokerFenced } | { readonly kind: 'brokerUnfenced'; readonly value: BrokerUnfenced } | { readonly kind: 'brokerStopping'; readonly value: BrokerStopping } | { readonly kind: 'brokerIntentChanged'; readonly value: BrokerIntentChanged } | { readonly kind: 'brokerStamped'; readonly value: BrokerStamped } | { readonly kind: 'brokerRemoved'; readonly value: BrokerRemoved } | { readonly kind: 'brokerConfigChanged'; readonly value: BrokerConfigChanged } | { readonly kind: 'brokerDegradationChanged'; readonly value: BrokerDegradationChanged } | { readonly kind: 'topicCreated'; readonly value: TopicCreated } | { readonly kind: 'topicDeleted'; readonly value: TopicDeleted } | { readonly kind: 'topicConfigChanged'; readonly value: TopicConfigChanged } | { readonly kind: 'partitionsAdded'; readonly value: PartitionsAdded } | { readonly kind: 'partitionChanged'; readonly value: PartitionChanged } | { readonly kind: 'electionStarted'; readonly value: ElectionStarted } | { readonly kind: 'partitionElected'; readonly value: PartitionElected } | { readonly kind: 'producerIdsAllocated'; readonly value: ProducerIdsAllocated } | { readonly kind: 'requestDone'; readonly value: RequestDone } | { readonly kind: 'aclAdded'; readonly value: AclEntry } | { readonly kind: 'aclRemoved'; readonly value: AclEntry } | { readonly kind: 'userChanged'; readonly value: UserChanged } | { readonly kind: 'quotaChanged'; readonly value: QuotaEntry } | { readonly kind: 'queueChanged'; readonly value: QueueChanged } | { readonly kind: 'queueDeleted'; readonly value: QueueDeleted } | { readonly kind: 'groupConfigChanged'; readonly value: GroupConfigChanged } | { readonly kind: 'historyExtended'; readonly value: HistoryExtended } | { readonly kind: 'historyRestored'; readonly value: History } | undefined;
 }
 
 export const MetadataRecord = {
@@ -74,6 +74,8 @@ export const MetadataRecord = {
     if (message.body?.kind === 'queueChanged') QueueChanged.write(message.body.value, writer.uint32(418).fork()).ldelim();
     if (message.body?.kind === 'queueDeleted') QueueDeleted.write(message.body.value, writer.uint32(426).fork()).ldelim();
     if (message.body?.kind === 'groupConfigChanged') GroupConfigChanged.write(message.body.value, writer.uint32(482).fork()).ldelim();
+    if (message.body?.kind === 'historyExtended') HistoryExtended.write(message.body.value, writer.uint32(562).fork()).ldelim();
+    if (message.body?.kind === 'historyRestored') History.write(message.body.value, writer.uint32(570).fork()).ldelim();
     return writer;
   },
   encode(message: MetadataRecord): readonly Uint8Array[] {
@@ -114,6 +116,8 @@ export const MetadataRecord = {
         case 418: body_ = { kind: 'queueChanged', value: QueueChanged.read(reader, beginNested(reader)) }; break;
         case 426: body_ = { kind: 'queueDeleted', value: QueueDeleted.read(reader, beginNested(reader)) }; break;
         case 482: body_ = { kind: 'groupConfigChanged', value: GroupConfigChanged.read(reader, beginNested(reader)) }; break;
+        case 562: body_ = { kind: 'historyExtended', value: HistoryExtended.read(reader, beginNested(reader)) }; break;
+        case 570: body_ = { kind: 'historyRestored', value: History.read(reader, beginNested(reader)) }; break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
@@ -1380,5 +1384,233 @@ export const GroupConfigChanged = {
   },
   decode(bytes: Uint8Array): GroupConfigChanged {
     return decodeMessage('GroupConfigChanged', bytes, (reader) => GroupConfigChanged.read(reader, reader.len));
+  },
+};
+
+/** The first record of every change from feature level 2 on. See proto/metadata/history.ts. */
+export interface HistoryExtended {
+  /** The digest of the history that the change was decided on, or 0 for the first such change. */
+  readonly previousDigest: number;
+  /** The CRC-32C of the change's other records, continued from `previous_digest`. */
+  readonly digest: number;
+  readonly spanId: number;
+  readonly stored: readonly VoterRevision[];
+}
+
+export const HistoryExtended = {
+  write(message: HistoryExtended, writer: Writer): Writer {
+    if (message.previousDigest !== 0) writer.uint32(8).uint32(message.previousDigest);
+    if (message.digest !== 0) writer.uint32(16).uint32(message.digest);
+    if (message.spanId !== 0) writer.uint32(24).uint32(message.spanId);
+    for (const item of message.stored) VoterRevision.write(item, writer.uint32(34).fork()).ldelim();
+    return writer;
+  },
+  encode(message: HistoryExtended): readonly Uint8Array[] {
+    return [HistoryExtended.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): HistoryExtended {
+    let previousDigest_: number = 0;
+    let digest_: number = 0;
+    let spanId_: number = 0;
+    const stored_: VoterRevision[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: previousDigest_ = reader.uint32(); break;
+        case 16: digest_ = reader.uint32(); break;
+        case 24: spanId_ = reader.uint32(); break;
+        case 34: checkListLimit(stored_.length, 'stored', 64); stored_.push(VoterRevision.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { previousDigest: previousDigest_, digest: digest_, spanId: spanId_, stored: stored_ };
+  },
+  decode(bytes: Uint8Array): HistoryExtended {
+    return decodeMessage('HistoryExtended', bytes, (reader) => HistoryExtended.read(reader, reader.len));
+  },
+};
+
+/** Identifies the changes that a node has applied. */
+export interface History {
+  /** The last change that has a digest. */
+  readonly revision: Revision;
+  readonly digest: number;
+  /** The newest spans, oldest first. */
+  readonly spans: readonly HistorySpan[];
+  readonly stored: readonly VoterRevision[];
+}
+
+export const History = {
+  write(message: History, writer: Writer): Writer {
+    if (message.revision !== 0) writeVarint64(writer.uint32(8), 'uint64', message.revision);
+    if (message.digest !== 0) writer.uint32(16).uint32(message.digest);
+    for (const item of message.spans) HistorySpan.write(item, writer.uint32(26).fork()).ldelim();
+    for (const item of message.stored) VoterRevision.write(item, writer.uint32(34).fork()).ldelim();
+    return writer;
+  },
+  encode(message: History): readonly Uint8Array[] {
+    return [History.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): History {
+    let revision_: Revision = 0 as Revision;
+    let digest_: number = 0;
+    const spans_: HistorySpan[] = [];
+    const stored_: VoterRevision[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
+        case 16: digest_ = reader.uint32(); break;
+        case 26: checkListLimit(spans_.length, 'spans', 256); spans_.push(HistorySpan.read(reader, beginNested(reader))); break;
+        case 34: checkListLimit(stored_.length, 'stored', 64); stored_.push(VoterRevision.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { revision: revision_, digest: digest_, spans: spans_, stored: stored_ };
+  },
+  decode(bytes: Uint8Array): History {
+    return decodeMessage('History', bytes, (reader) => History.read(reader, reader.len));
+  },
+};
+
+/** The changes that one active controller made in one term, or a quorum recovery. */
+export interface HistorySpan {
+  /** Random, because a forked quorum reuses terms. */
+  readonly id: number;
+  /** The revision of the history before the span. */
+  readonly after: Revision;
+  /** A quorum recovery that ended a fork. */
+  readonly isChoice: boolean;
+}
+
+export const HistorySpan = {
+  write(message: HistorySpan, writer: Writer): Writer {
+    if (message.id !== 0) writer.uint32(8).uint32(message.id);
+    if (message.after !== 0) writeVarint64(writer.uint32(16), 'uint64', message.after);
+    if (message.isChoice) writer.uint32(24).bool(message.isChoice);
+    return writer;
+  },
+  encode(message: HistorySpan): readonly Uint8Array[] {
+    return [HistorySpan.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): HistorySpan {
+    let id_: number = 0;
+    let after_: Revision = 0 as Revision;
+    let isChoice_: boolean = false;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: id_ = reader.uint32(); break;
+        case 16: after_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'after'), 'after'); break;
+        case 24: isChoice_ = reader.bool(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { id: id_, after: after_, isChoice: isChoice_ };
+  },
+  decode(bytes: Uint8Array): HistorySpan {
+    return decodeMessage('HistorySpan', bytes, (reader) => HistorySpan.read(reader, reader.len));
+  },
+};
+
+/** A voter has flushed every committed entry up to this revision. */
+export interface VoterRevision {
+  /** The CRC-32C of the voter's storage ID. */
+  readonly voter: number;
+  readonly revision: Revision;
+}
+
+export const VoterRevision = {
+  write(message: VoterRevision, writer: Writer): Writer {
+    if (message.voter !== 0) writer.uint32(8).uint32(message.voter);
+    if (message.revision !== 0) writeVarint64(writer.uint32(16), 'uint64', message.revision);
+    return writer;
+  },
+  encode(message: VoterRevision): readonly Uint8Array[] {
+    return [VoterRevision.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): VoterRevision {
+    let voter_: number = 0;
+    let revision_: Revision = 0 as Revision;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: voter_ = reader.uint32(); break;
+        case 16: revision_ = applyBrand(makeRevision, readVarint64(reader, 'uint64', 'revision'), 'revision'); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { voter: voter_, revision: revision_ };
+  },
+  decode(bytes: Uint8Array): VoterRevision {
+    return decodeMessage('VoterRevision', bytes, (reader) => VoterRevision.read(reader, reader.len));
+  },
+};
+
+/** Two histories of which neither continues the other. */
+export interface Fork {
+  readonly sides: readonly ForkSide[];
+}
+
+export const Fork = {
+  write(message: Fork, writer: Writer): Writer {
+    for (const item of message.sides) ForkSide.write(item, writer.uint32(10).fork()).ldelim();
+    return writer;
+  },
+  encode(message: Fork): readonly Uint8Array[] {
+    return [Fork.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): Fork {
+    const sides_: ForkSide[] = [];
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: checkListLimit(sides_.length, 'sides'); sides_.push(ForkSide.read(reader, beginNested(reader))); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { sides: sides_ };
+  },
+  decode(bytes: Uint8Array): Fork {
+    return decodeMessage('Fork', bytes, (reader) => Fork.read(reader, reader.len));
+  },
+};
+
+export interface ForkSide {
+  readonly nodes: readonly NodeId[];
+  readonly history?: History | undefined;
+}
+
+export const ForkSide = {
+  write(message: ForkSide, writer: Writer): Writer {
+    if (message.nodes.length > 0) { writer.uint32(10).fork(); for (const item of message.nodes) writer.uint32(item); writer.ldelim(); }
+    if (message.history !== undefined) History.write(message.history, writer.uint32(18).fork()).ldelim();
+    return writer;
+  },
+  encode(message: ForkSide): readonly Uint8Array[] {
+    return [ForkSide.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ForkSide {
+    const nodes_: NodeId[] = [];
+    let history_: History | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: { const stop = beginPacked(reader); while (reader.pos < stop) { checkListLimit(nodes_.length, 'nodes'); nodes_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'nodes'))); } checkEnd(reader, stop); break; }
+        case 8: checkListLimit(nodes_.length, 'nodes'); nodes_.push(countValue(applyBrand(makeNodeId, reader.uint32(), 'nodes'))); break;
+        case 18: history_ = History.read(reader, beginNested(reader)); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodes: nodes_, history: history_ };
+  },
+  decode(bytes: Uint8Array): ForkSide {
+    return decodeMessage('ForkSide', bytes, (reader) => ForkSide.read(reader, reader.len));
   },
 };

@@ -2,7 +2,7 @@
 import { type Reader, Writer, applyBrand, asBuffer, beginNested, beginPacked, checkEnd, checkListLimit, countValue, decodeMessage, noBytes, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type ClusterId, type IncarnationId, type NodeId, type PartitionNumber, type ProducerId, type StorageId, type TopicId, clusterId as makeClusterId, incarnationId as makeIncarnationId, nodeId as makeNodeId, partitionNumber as makePartitionNumber, producerId as makeProducerId, storageId as makeStorageId, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type BrokerEpoch, type LeaderEpoch, type Offset, type PartitionEpoch, type Revision, type Term, brokerEpoch as makeBrokerEpoch, leaderEpoch as makeLeaderEpoch, offset as makeOffset, partitionEpoch as makePartitionEpoch, revision as makeRevision, term as makeTerm } from '../../../../model/offset.ts';
-import { BrokerListener } from '../../../highwater/metadata/v1/records.ts';
+import { BrokerListener, Fork, History } from '../../../highwater/metadata/v1/records.ts';
 import { RepairStatus } from '../../../highwater/v1/admin.ts';
 
 /** The change to the semi-sync member set. UNSPECIFIED keeps the set and adds new ISR members. */
@@ -42,6 +42,8 @@ export interface RegisterBrokerRequest {
   readonly listeners: readonly BrokerListener[];
   /** Absent if the broker is a machine of its own. */
   readonly machine?: string | undefined;
+  /** The metadata history under which the logs were written. From feature level 2 on. */
+  readonly history?: History | undefined;
 }
 
 export const RegisterBrokerRequest = {
@@ -63,6 +65,7 @@ export const RegisterBrokerRequest = {
     for (const item of message.damaged) DamagedReplica.write(item, writer.uint32(122).fork()).ldelim();
     for (const item of message.listeners) BrokerListener.write(item, writer.uint32(258).fork()).ldelim();
     if (message.machine !== undefined) writer.uint32(266).string(message.machine);
+    if (message.history !== undefined) History.write(message.history, writer.uint32(322).fork()).ldelim();
     return writer;
   },
   encode(message: RegisterBrokerRequest): readonly Uint8Array[] {
@@ -86,6 +89,7 @@ export const RegisterBrokerRequest = {
     const damaged_: DamagedReplica[] = [];
     const listeners_: BrokerListener[] = [];
     let machine_: string | undefined = undefined;
+    let history_: History | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -106,11 +110,12 @@ export const RegisterBrokerRequest = {
         case 122: checkListLimit(damaged_.length, 'damaged'); damaged_.push(DamagedReplica.read(reader, beginNested(reader))); break;
         case 258: checkListLimit(listeners_.length, 'listeners'); listeners_.push(BrokerListener.read(reader, beginNested(reader))); break;
         case 266: machine_ = countValue(reader.string()); break;
+        case 322: history_ = History.read(reader, beginNested(reader)); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, minFeatureLevel: minFeatureLevel_, maxFeatureLevel: maxFeatureLevel_, damaged: damaged_, listeners: listeners_, machine: machine_ };
+    return { nodeId: nodeId_, incarnationId: incarnationId_, storageId: storageId_, lastBrokerEpoch: lastBrokerEpoch_, storageStamp: storageStamp_, cleanStop: cleanStop_, kernelChanged: kernelChanged_, rack: rack_, host: host_, port: port_, peerHost: peerHost_, peerPort: peerPort_, minFeatureLevel: minFeatureLevel_, maxFeatureLevel: maxFeatureLevel_, damaged: damaged_, listeners: listeners_, machine: machine_, history: history_ };
   },
   decode(bytes: Uint8Array): RegisterBrokerRequest {
     return decodeMessage('RegisterBrokerRequest', bytes, (reader) => RegisterBrokerRequest.read(reader, reader.len));
@@ -1685,5 +1690,69 @@ export const ReportDroppedRecordsResponse = {
   },
   decode(bytes: Uint8Array): ReportDroppedRecordsResponse {
     return decodeMessage('ReportDroppedRecordsResponse', bytes, (reader) => ReportDroppedRecordsResponse.read(reader, reader.len));
+  },
+};
+
+/** Sent every second by a controller that knows of a fork, so that the other voters halt too. */
+export interface ReportForkRequest {
+  readonly nodeId: NodeId;
+  /** The sender's own history. */
+  readonly history?: History | undefined;
+  readonly fork?: Fork | undefined;
+}
+
+export const ReportForkRequest = {
+  write(message: ReportForkRequest, writer: Writer): Writer {
+    if (message.nodeId !== 0) writer.uint32(8).uint32(message.nodeId);
+    if (message.history !== undefined) History.write(message.history, writer.uint32(18).fork()).ldelim();
+    if (message.fork !== undefined) Fork.write(message.fork, writer.uint32(26).fork()).ldelim();
+    return writer;
+  },
+  encode(message: ReportForkRequest): readonly Uint8Array[] {
+    return [ReportForkRequest.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportForkRequest {
+    let nodeId_: NodeId = 0 as NodeId;
+    let history_: History | undefined = undefined;
+    let fork_: Fork | undefined = undefined;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: nodeId_ = applyBrand(makeNodeId, reader.uint32(), 'node_id'); break;
+        case 18: history_ = History.read(reader, beginNested(reader)); break;
+        case 26: fork_ = Fork.read(reader, beginNested(reader)); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { nodeId: nodeId_, history: history_, fork: fork_ };
+  },
+  decode(bytes: Uint8Array): ReportForkRequest {
+    return decodeMessage('ReportForkRequest', bytes, (reader) => ReportForkRequest.read(reader, reader.len));
+  },
+};
+
+export interface ReportForkResponse {
+}
+
+export const ReportForkResponse = {
+  write(message: ReportForkResponse, writer: Writer): Writer {
+    return writer;
+  },
+  encode(message: ReportForkResponse): readonly Uint8Array[] {
+    return [ReportForkResponse.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ReportForkResponse {
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return {  };
+  },
+  decode(bytes: Uint8Array): ReportForkResponse {
+    return decodeMessage('ReportForkResponse', bytes, (reader) => ReportForkResponse.read(reader, reader.len));
   },
 };

@@ -2,6 +2,7 @@
 import { type Reader, Writer, applyBrand, asBuffer, beginNested, checkEnd, checkListLimit, countValue, decodeMessage, noBytes, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type NodeId, type StorageId, nodeId as makeNodeId, storageId as makeStorageId } from '../../../../model/ids.ts';
 import { type LogIndex, type Term, logIndex as makeLogIndex, term as makeTerm } from '../../../../model/offset.ts';
+import { History } from '../../../highwater/metadata/v1/records.ts';
 
 
 export type RaftEntryKind = 'unspecified' | 'noop' | 'config' | 'command';
@@ -21,6 +22,8 @@ export interface RaftMessage {
   readonly toStorage: StorageId;
   /** The sender's term. */
   readonly term: Term;
+  /** What the sender has applied, and what it knows the recipient to have stored. From feature level 2 on. */
+  readonly history?: History | undefined;
   readonly body: { readonly kind: 'preVoteRequest'; readonly value: RaftPreVoteRequest } | { readonly kind: 'preVoteResponse'; readonly value: RaftPreVoteResponse } | { readonly kind: 'voteRequest'; readonly value: RaftVoteRequest } | { readonly kind: 'voteResponse'; readonly value: RaftVoteResponse } | { readonly kind: 'appendRequest'; readonly value: RaftAppendRequest } | { readonly kind: 'appendAccepted'; readonly value: RaftAppendAccepted } | { readonly kind: 'appendRejected'; readonly value: RaftAppendRejected } | { readonly kind: 'snapshotChunk'; readonly value: RaftSnapshotChunk } | { readonly kind: 'snapshotProgress'; readonly value: RaftSnapshotProgress } | { readonly kind: 'timeoutNow'; readonly value: RaftTimeoutNow } | undefined;
 }
 
@@ -31,6 +34,7 @@ export const RaftMessage = {
     if (message.toNode !== 0) writer.uint32(24).uint32(message.toNode);
     if (message.toStorage.length > 0) writer.uint32(34).string(message.toStorage);
     if (message.term !== 0) writeVarint64(writer.uint32(40), 'uint64', message.term);
+    if (message.history !== undefined) History.write(message.history, writer.uint32(162).fork()).ldelim();
     if (message.body?.kind === 'preVoteRequest') RaftPreVoteRequest.write(message.body.value, writer.uint32(50).fork()).ldelim();
     if (message.body?.kind === 'preVoteResponse') RaftPreVoteResponse.write(message.body.value, writer.uint32(58).fork()).ldelim();
     if (message.body?.kind === 'voteRequest') RaftVoteRequest.write(message.body.value, writer.uint32(66).fork()).ldelim();
@@ -52,6 +56,7 @@ export const RaftMessage = {
     let toNode_: NodeId = 0 as NodeId;
     let toStorage_: StorageId = '' as StorageId;
     let term_: Term = 0 as Term;
+    let history_: History | undefined = undefined;
     let body_: RaftMessage['body'];
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -61,6 +66,7 @@ export const RaftMessage = {
         case 24: toNode_ = applyBrand(makeNodeId, reader.uint32(), 'to_node'); break;
         case 34: toStorage_ = countValue(applyBrand(makeStorageId, reader.string(), 'to_storage')); break;
         case 40: term_ = applyBrand(makeTerm, readVarint64(reader, 'uint64', 'term'), 'term'); break;
+        case 162: history_ = History.read(reader, beginNested(reader)); break;
         case 50: body_ = { kind: 'preVoteRequest', value: RaftPreVoteRequest.read(reader, beginNested(reader)) }; break;
         case 58: body_ = { kind: 'preVoteResponse', value: RaftPreVoteResponse.read(reader, beginNested(reader)) }; break;
         case 66: body_ = { kind: 'voteRequest', value: RaftVoteRequest.read(reader, beginNested(reader)) }; break;
@@ -75,7 +81,7 @@ export const RaftMessage = {
       }
     }
     checkEnd(reader, end);
-    return { fromNode: fromNode_, fromStorage: fromStorage_, toNode: toNode_, toStorage: toStorage_, term: term_, body: body_ };
+    return { fromNode: fromNode_, fromStorage: fromStorage_, toNode: toNode_, toStorage: toStorage_, term: term_, history: history_, body: body_ };
   },
   decode(bytes: Uint8Array): RaftMessage {
     return decodeMessage('RaftMessage', bytes, (reader) => RaftMessage.read(reader, reader.len));
@@ -572,6 +578,8 @@ export interface QuorumVoteRow {
   readonly vote?: RaftVoter | undefined;
   /** Set while the log may lack entries that were acknowledged. */
   readonly damage?: QuorumDamage | undefined;
+  /** Set while the controller is halted: a highwater.metadata.v1.Fork. */
+  readonly halt?: Buffer | undefined;
 }
 
 export const QuorumVoteRow = {
@@ -579,6 +587,7 @@ export const QuorumVoteRow = {
     if (message.term !== 0) writeVarint64(writer.uint32(8), 'uint64', message.term);
     if (message.vote !== undefined) RaftVoter.write(message.vote, writer.uint32(18).fork()).ldelim();
     if (message.damage !== undefined) QuorumDamage.write(message.damage, writer.uint32(26).fork()).ldelim();
+    if (message.halt !== undefined) writer.uint32(34).bytes(message.halt);
     return writer;
   },
   encode(message: QuorumVoteRow): readonly Uint8Array[] {
@@ -588,17 +597,19 @@ export const QuorumVoteRow = {
     let term_: Term = 0 as Term;
     let vote_: RaftVoter | undefined = undefined;
     let damage_: QuorumDamage | undefined = undefined;
+    let halt_: Buffer | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: term_ = applyBrand(makeTerm, readVarint64(reader, 'uint64', 'term'), 'term'); break;
         case 18: vote_ = RaftVoter.read(reader, beginNested(reader)); break;
         case 26: damage_ = QuorumDamage.read(reader, beginNested(reader)); break;
+        case 34: halt_ = countValue(asBuffer(reader.bytes())); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { term: term_, vote: vote_, damage: damage_ };
+    return { term: term_, vote: vote_, damage: damage_, halt: halt_ };
   },
   decode(bytes: Uint8Array): QuorumVoteRow {
     return decodeMessage('QuorumVoteRow', bytes, (reader) => QuorumVoteRow.read(reader, reader.len));
@@ -644,6 +655,8 @@ export interface QuorumBoundsRow {
   readonly baseIndex: LogIndex;
   readonly baseTerm: Term;
   readonly lastIndex: LogIndex;
+  /** The entries up to here are known to be committed. */
+  readonly commitIndex?: LogIndex | undefined;
 }
 
 export const QuorumBoundsRow = {
@@ -651,6 +664,7 @@ export const QuorumBoundsRow = {
     if (message.baseIndex !== 0) writeVarint64(writer.uint32(8), 'uint64', message.baseIndex);
     if (message.baseTerm !== 0) writeVarint64(writer.uint32(16), 'uint64', message.baseTerm);
     if (message.lastIndex !== 0) writeVarint64(writer.uint32(24), 'uint64', message.lastIndex);
+    if (message.commitIndex !== undefined) writeVarint64(writer.uint32(32), 'uint64', message.commitIndex);
     return writer;
   },
   encode(message: QuorumBoundsRow): readonly Uint8Array[] {
@@ -660,17 +674,19 @@ export const QuorumBoundsRow = {
     let baseIndex_: LogIndex = 0 as LogIndex;
     let baseTerm_: Term = 0 as Term;
     let lastIndex_: LogIndex = 0 as LogIndex;
+    let commitIndex_: LogIndex | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: baseIndex_ = applyBrand(makeLogIndex, readVarint64(reader, 'uint64', 'base_index'), 'base_index'); break;
         case 16: baseTerm_ = applyBrand(makeTerm, readVarint64(reader, 'uint64', 'base_term'), 'base_term'); break;
         case 24: lastIndex_ = applyBrand(makeLogIndex, readVarint64(reader, 'uint64', 'last_index'), 'last_index'); break;
+        case 32: commitIndex_ = applyBrand(makeLogIndex, readVarint64(reader, 'uint64', 'commit_index'), 'commit_index'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { baseIndex: baseIndex_, baseTerm: baseTerm_, lastIndex: lastIndex_ };
+    return { baseIndex: baseIndex_, baseTerm: baseTerm_, lastIndex: lastIndex_, commitIndex: commitIndex_ };
   },
   decode(bytes: Uint8Array): QuorumBoundsRow {
     return decodeMessage('QuorumBoundsRow', bytes, (reader) => QuorumBoundsRow.read(reader, reader.len));

@@ -44,6 +44,8 @@ export interface ReadTelemetryResponse {
   readonly coordinatorProblems: readonly string[];
   /** Absent on a node without a bucket. */
   readonly backup?: BackupTelemetry | undefined;
+  /** Describes the fork that has halted the node's controller, if any. */
+  readonly metadataFork?: string | undefined;
   /** The numbers of halted replicas and of quarantined logs, if there are any. */
   readonly haltedReplicas?: number | undefined;
   readonly quarantinedLogs?: number | undefined;
@@ -60,6 +62,7 @@ export const ReadTelemetryResponse = {
     if (message.diskFreeBytes !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.diskFreeBytes);
     for (const item of message.coordinatorProblems) writer.uint32(66).string(item);
     if (message.backup !== undefined) BackupTelemetry.write(message.backup, writer.uint32(74).fork()).ldelim();
+    if (message.metadataFork !== undefined) writer.uint32(162).string(message.metadataFork);
     if (message.haltedReplicas !== undefined) writer.uint32(240).uint32(message.haltedReplicas);
     if (message.quarantinedLogs !== undefined) writer.uint32(248).uint32(message.quarantinedLogs);
     return writer;
@@ -77,6 +80,7 @@ export const ReadTelemetryResponse = {
     let diskFreeBytes_: number | undefined = undefined;
     const coordinatorProblems_: string[] = [];
     let backup_: BackupTelemetry | undefined = undefined;
+    let metadataFork_: string | undefined = undefined;
     let haltedReplicas_: number | undefined = undefined;
     let quarantinedLogs_: number | undefined = undefined;
     while (reader.pos < end) {
@@ -91,13 +95,14 @@ export const ReadTelemetryResponse = {
         case 56: diskFreeBytes_ = readVarint64(reader, 'uint64', 'disk_free_bytes'); break;
         case 66: checkListLimit(coordinatorProblems_.length, 'coordinator_problems'); coordinatorProblems_.push(countValue(reader.string())); break;
         case 74: backup_ = BackupTelemetry.read(reader, beginNested(reader)); break;
+        case 162: metadataFork_ = countValue(reader.string()); break;
         case 240: haltedReplicas_ = reader.uint32(); break;
         case 248: quarantinedLogs_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_ };
+    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_ };
   },
   decode(bytes: Uint8Array): ReadTelemetryResponse {
     return decodeMessage('ReadTelemetryResponse', bytes, (reader) => ReadTelemetryResponse.read(reader, reader.len));

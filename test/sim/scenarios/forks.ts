@@ -1,0 +1,208 @@
+/** Scenarios in which a voter is restored from an old copy of its disk (S100, S101). */
+import { deepStrictEqual, match, ok, rejects, strictEqual } from 'node:assert';
+import { type Client, openClient } from '../../../client/client.ts';
+import { chooseHistory } from '../../../controller/state/quorum-recovery.ts';
+import { readAll } from '../../client/support/records.ts';
+import { copyStorage } from '../cluster/machine-storage.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
+import type { ClusterSwarm } from '../cluster/swarm.ts';
+import { withMetaStore } from '../cluster/variants/lost-quorum.ts';
+import { createScraper, startCluster } from './setup.ts';
+
+const combined = Array<'broker,controller'>(3).fill('broker,controller');
+const values = (prefix: string): string[] => [0, 1, 2].map((number) => `${prefix}-${number}`);
+const ordersOfNode2 = ['early', 'middle', 'late'].flatMap(values);
+
+interface Options {
+  readonly roles?: ClusterSwarm['roles'];
+  /** Whether node 3 leaves only after it has seen node 1 go beyond its copy. */
+  readonly hasWitness?: boolean;
+  readonly snapshots?: ClusterSwarm['snapshots'];
+}
+
+/** Node 1 is copied and node 3 leaves. Nodes 1 and 2 go on and lose power, and node 1 is restored. */
+async function restoreNode1({ roles = combined, hasWitness = false, snapshots }: Options = {}) {
+  const { world, cluster, client } = await startCluster(roles, 3_000, { snapshots });
+  const run = <Value>(work: Promise<Value>) => world.time.complete(work, 60_000);
+  const node = (id: number) => cluster.node(id) as SimNode;
+  let clients = 0;
+  // Clients with one name would draw the same request IDs.
+  const connect = () =>
+    run(openClient(cluster.clientRuntime(`c${++clients}`), { brokers: cluster.addresses }));
+  const write = async (writer: Client, topic: string, prefix: string): Promise<void> => {
+    const producer = writer.producer({ acks: 'all' });
+    for (const value of values(prefix)) await run(producer.send({ topic, value }));
+    await run(producer.close());
+  };
+  const start = async (...ids: number[]): Promise<void> => {
+    for (const id of ids) node(id).start();
+    await world.time.advance(5_000);
+  };
+  const read = async (topic: string): Promise<string[]> => {
+    const reader = await connect();
+    const records = await run(readAll(reader, { topic, from: 'earliest', follow: false }));
+    return records.map((record) => record.text());
+  };
+  await run(client.admin.createTopic({ name: 'orders', assignment: [[1, 2, 3]] }));
+  await write(client, 'orders', 'early');
+  await world.time.advance(1_000);
+  const copy = copyStorage(node(1));
+  if (hasWitness) for (const name of ['a', 'b', 'c']) await run(client.admin.createTopic({ name }));
+  await world.time.advance(100);
+  node(3).kill();
+  await write(client, 'orders', 'middle');
+  node(1).restart();
+  await world.time.advance(4_000);
+  await run(client.admin.createTopic({ name: 'invoices', assignment: [[1, 2]] }));
+  await write(client, 'orders', 'late');
+  await write(client, 'invoices', 'invoice');
+  await run(client.close());
+  await world.time.advance(1_000);
+  node(2).losePower();
+  node(1).loseDisk(copy);
+  const forks = () => cluster.nodes.map(({ running }) => running?.controller?.forks.problem);
+  return { world, cluster, run, node, connect, write, start, read, forks };
+}
+
+/** Nodes 1 and 3 serve a second history, and then node 2 returns with the first. */
+async function fork(options?: Options) {
+  const scene = await restoreNode1(options);
+  const { run, node, connect, write, start } = scene;
+  await start(1, 3);
+  const client = await connect();
+  await run(client.admin.createTopic({ name: 'refunds', assignment: [[1, 3]] }));
+  // The partition waits for node 2. Without it, it reuses that node's offsets and epochs.
+  await run(client.admin.electLeader({ topic: 'orders', partition: 0 }, { unclean: true }));
+  await write(client, 'orders', 'after');
+  await write(client, 'refunds', 'refund');
+  // The second history grows longer than the first.
+  for (let more = 0; more < 20; more++) await run(client.admin.createTopic({ name: `t${more}` }));
+  const removed: string[] = [];
+  node(2).onOperation = (kind, path) => {
+    if (['remove', 'rename', 'truncate'].includes(kind) && /\/logs\/[^/]+$/.test(path))
+      removed.push(path);
+  };
+  await start(2);
+  return { ...scene, client, removed };
+}
+
+function topicsOf({ running }: SimNode): string[] {
+  return running?.controller?.image.topics.values().map(({ name }) => name) ?? [];
+}
+
+/** With `isCompacted`, the leader would send node 2 a snapshot instead of entries. */
+export async function expectForkHalts(isCompacted: boolean): Promise<void> {
+  const snapshots = isCompacted
+    ? { everyBytes: 500, trailingBytes: 0, chunkBytes: 512 }
+    : undefined;
+  const { world, cluster, run, node, start, forks, client, removed } = await fork({ snapshots });
+  const expectHalted = async (): Promise<void> => {
+    ok(topicsOf(node(2)).includes('invoices'), 'S100 node 2 lost its committed metadata');
+    deepStrictEqual(removed, [], 'S100 node 2 removed a log because of the other history');
+    strictEqual(cluster.activeController, undefined, 'S100 a controller is active after a fork');
+    for (const problem of forks())
+      match(problem ?? '', /nodes 1, 3 have history \w{8} at revision \d+/);
+    strictEqual(await createScraper(world)(node(1), 'metadata_forked'), 1);
+  };
+  await expectHalted();
+  const { status, problems } = await run(client.admin.health());
+  strictEqual(status, 'unavailable');
+  match(problems[0] ?? '', /node 2 has history \w{8} .*forked-metadata/);
+  await rejects(run(client.admin.createTopic({ name: 'more' }, { timeoutMs: 2_000 })));
+  // Nodes 1 and 3 are a majority, and must remember the fork without node 2.
+  for (const each of cluster.nodes) each.losePower();
+  await start(1, 3);
+  strictEqual(cluster.activeController, undefined, 'S100 a restart ended the halt');
+  await start(2);
+  await expectHalted();
+}
+
+/** The rolled-back voters have only elected a leader, whose first entry contradicts node 2's log. */
+export async function expectCommittedEntriesKept(): Promise<void> {
+  const { world, cluster } = await startCluster(
+    ['controller', 'controller', 'controller', 'broker'],
+    3_000,
+  );
+  const [first, second, third, broker] = cluster.nodes as [SimNode, SimNode, SimNode, SimNode];
+  const copy = copyStorage(first);
+  third.kill();
+  broker.kill();
+  await world.time.advance(4_000);
+  const { revision } = second.running?.controller?.image ?? { revision: 0 };
+  for (const node of [first, second]) node.losePower();
+  first.loseDisk(copy);
+  // Keep the quorum from deciding anything, and take it past node 2's term.
+  for (let round = 0; round < 3; round++) {
+    for (const node of [first, third]) node.kill();
+    for (const node of [first, third]) node.start();
+    await world.time.runUntil(() => cluster.activeController !== undefined, 5_000);
+  }
+  second.start();
+  await world.time.advance(3_000);
+  const image = second.running?.controller?.image;
+  strictEqual(image?.revision, revision, 'S100 committed entries were replaced');
+  strictEqual(cluster.activeController, undefined, 'S100 a controller is active after a fork');
+}
+
+/** Only a broker that was down has the first history, because node 2 never returns. */
+export async function expectBrokerRevealsFork(): Promise<void> {
+  const { cluster, node, start, forks } = await restoreNode1({ roles: [...combined, 'broker'] });
+  node(4).losePower();
+  await start(1, 3);
+  ok(cluster.activeController !== undefined);
+  await start(4);
+  match(forks()[0] ?? '', /node 4 has history/, 'S100 a broker joined another history');
+  strictEqual(node(4).running?.broker?.replicaManager, undefined);
+}
+
+export async function expectChosenHistoryReturns(chosen: 2 | 3): Promise<void> {
+  const { cluster, run, node, connect, write, start, read, forks } = await fork();
+  for (const each of cluster.nodes) each.kill();
+  await run(withMetaStore(cluster, node(chosen), chooseHistory));
+  await start(1, 2, 3);
+  await start();
+  deepStrictEqual(forks(), [undefined, undefined, undefined]);
+  const client = await connect();
+  await write(client, 'orders', 'last');
+  const orders = chosen === 2 ? ordersOfNode2 : ['early', 'after'].flatMap(values);
+  const [topic, prefix] = chosen === 2 ? ['invoices', 'invoice'] : ['refunds', 'refund'];
+  deepStrictEqual(await read(topic), values(prefix));
+  // Each replica must have the same records, so read with each one missing in turn.
+  for (const each of cluster.nodes) {
+    each.kill();
+    await start();
+    deepStrictEqual(await read('orders'), [...orders, ...values('last')], 'S101 wrong records');
+    await start(each.id);
+  }
+  strictEqual((await run(client.admin.health())).status, 'healthy');
+  const kept = filesUnder(node(chosen === 2 ? 3 : 2), 'quarantine');
+  for (const value of chosen === 2 ? ['after-2', 'refund-2'] : ['late-2', 'invoice-2'])
+    ok(kept.includes(value), `S101 record ${value} of the other history was not kept`);
+}
+
+/** The content of the files in a folder of the data directory. */
+function filesUnder({ disk }: SimNode, folder: string): string {
+  type Entry = typeof disk.tree.root | ReturnType<typeof disk.tree.root.entries.get>;
+  const child = (parent: Entry, name: string): Entry =>
+    parent?.kind === 'directory' ? parent.entries.get(name) : undefined;
+  const content = (entry: Entry): string =>
+    entry?.kind === 'directory'
+      ? [...entry.entries.values()].map(content).join()
+      : Buffer.from(entry?.content() ?? []).toString('latin1');
+  return content(child(child(disk.tree.root, 'data'), folder));
+}
+
+/** Node 3's own metadata shows that node 1 once had more, so they wait for node 2. */
+export async function expectRollbackNoticed(): Promise<void> {
+  const { cluster, run, connect, start, read, forks } = await restoreNode1({ hasWitness: true });
+  await start(1, 3);
+  strictEqual(cluster.activeController, undefined, 'B4.22 a rolled-back voter formed a quorum');
+  await start(2);
+  await start();
+  deepStrictEqual(forks(), [undefined, undefined, undefined]);
+  deepStrictEqual(await read('orders'), ordersOfNode2);
+  deepStrictEqual(await read('invoices'), values('invoice'));
+  const client = await connect();
+  strictEqual((await run(client.admin.health())).status, 'healthy');
+  ok(cluster.nodes.every(({ running }) => running?.readiness.isReady));
+}
