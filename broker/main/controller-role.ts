@@ -373,7 +373,7 @@ function logQuorumProblems(options: ControllerRoleOptions, { status, state }: Qu
   if (status.isDamaged)
     logger.error(
       'quorum-damaged',
-      'The Raft log has lost entries. This controller will not vote or lead until a leader has restored them.',
+      'The Raft log has lost entries. This controller will not lead until other controllers have restored them.',
       { lastIndex: state.log.last.index },
     );
 

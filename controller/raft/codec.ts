@@ -66,8 +66,8 @@ function checkCounters(...values: readonly unknown[]): void {
 }
 
 function payloadOf(body: MessageBody): readonly Uint8Array[] {
-  if (body.kind === 'snapshot-chunk') return [body.data];
-  if (body.kind !== 'append-request') return [];
+  if ('data' in body) return [body.data];
+  if (!('entries' in body)) return [];
   return body.entries.flatMap((entry) => (entry.body.kind === 'command' ? [entry.body.data] : []));
 }
 
@@ -104,6 +104,20 @@ function messageBodyToWire(body: MessageBody): WireBody {
       return { kind: 'snapshotProgress', value: body };
     case 'timeout-now':
       return { kind: 'timeoutNow', value: {} };
+    case 'repair-request': {
+      const value = { ...body, lastIndex: body.last.index, lastTerm: body.last.term };
+      return { kind: 'repairRequest', value };
+    }
+    case 'repair-entries':
+      return {
+        kind: 'repairEntries',
+        value: appendToWire({ ...body, commitIndex: logIndex(0), round: 0 }),
+      };
+    case 'repair-chunk':
+      return {
+        kind: 'repairChunk',
+        value: { head: headToWire(body.head), offset: body.offset, round: 0 },
+      };
   }
 }
 
@@ -146,6 +160,21 @@ function messageBodyFromWire({ kind, value }: WireBody, payload: Uint8Array): Me
     }
     case 'timeoutNow':
       return { kind: 'timeout-now' };
+    case 'repairRequest': {
+      const { lastIndex: index, lastTerm: term, ...rest } = value;
+      return { kind: 'repair-request', last: { index, term }, ...rest };
+    }
+    case 'repairEntries': {
+      const { previous, entries } = appendFromWire(value, payload);
+      return { kind: 'repair-entries', previous, entries };
+    }
+    case 'repairChunk':
+      return {
+        kind: 'repair-chunk',
+        head: checkedHeadFromWire(value.head),
+        offset: value.offset,
+        data: payload,
+      };
   }
 }
 
@@ -154,7 +183,12 @@ function checkedHeadFromWire(head: RaftSnapshotHead | undefined): SnapshotHead {
   return headFromWire(head);
 }
 
-function appendToWire({ previous, entries, commitIndex, round }: AppendRequest): WireAppend {
+function appendToWire({
+  previous,
+  entries,
+  commitIndex,
+  round,
+}: Omit<AppendRequest, 'kind'>): WireAppend {
   return {
     previousIndex: previous.index,
     previousTerm: previous.term,

@@ -52,5 +52,5 @@ const messages: Readonly<Record<RaftEvent['event'], string>> = {
   'quorum-rolled-back':
     'This controller once had more of the metadata log, so its data directory is an old copy. It will not vote or lead until a leader has brought it up to date.',
   'quorum-log-repaired':
-    'Repaired the metadata log from the leader. This controller can vote and be elected again.',
+    'Repaired the metadata log from other controllers. This controller can vote and be elected again.',
 };

@@ -561,7 +561,10 @@ interface StoredSnapshot {
 /** Returns the snapshot that `input` would write. Only the final chunk causes a write. */
 function snapshotStoredBy(input: InputBody): StoredSnapshot | undefined {
   if (input.kind === 'snapshot-taken') return { index: input.index, bytes: input.data.length };
-  if (input.kind !== 'message' || input.message.body.kind !== 'snapshot-chunk') return undefined;
-  const { head, offset, data } = input.message.body;
+  const body = input.kind === 'message' ? input.message.body : undefined;
+  // A member's own chunks may complete a repair, so any chunk of one can be the last.
+  if (body?.kind === 'repair-chunk') return body.head;
+  if (body?.kind !== 'snapshot-chunk') return undefined;
+  const { head, offset, data } = body;
   return offset + data.length === head.bytes ? head : undefined;
 }

@@ -76,6 +76,7 @@ export function isActive({ role }: RaftState, appliedIndex: LogIndex): boolean {
 export function peersToConnect(state: RaftState, before: RaftState): readonly Voter[] {
   const { role } = state;
   const voters = new Map<VoterId, Voter>();
+  for (const voter of state.salvaged.voters) voters.set(voter.id, voter);
   for (const configuration of [before, state].flatMap(activeConfigurations)) {
     for (const voter of configuration.voters) voters.set(voter.id, voter);
   }

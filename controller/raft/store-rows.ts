@@ -13,7 +13,7 @@ import {
   QuorumSnapshotRow,
   QuorumVoteRow,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
-import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
+import { type LogIndex, logIndex, term as makeTerm, type Term } from '../../proto/model/offset.ts';
 import { encodeStored } from '../../proto/model/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import {
@@ -24,7 +24,7 @@ import {
   identityToWire,
   voterFromWire,
 } from './codec.ts';
-import type { LogEntry } from './core/log.ts';
+import type { LogEntry, LogPosition } from './core/log.ts';
 import type { SnapshotHead } from './core/messages.ts';
 import type { HardState } from './core/state.ts';
 
@@ -34,11 +34,17 @@ export const quorumTables = ['quorum', 'quorum-log', 'quorum-snapshot', 'quorum-
 export const hardStateKey = Buffer.from('vote');
 export const boundsKey = Buffer.from('bounds');
 export const snapshotKey = Buffer.from('snapshot');
+/** Where the row of a damaged snapshot is kept, so that its intact chunks can still be found. */
+export const damagedSnapshotKey = Buffer.from('damaged-snapshot');
+
+/** Snapshot bytes per row. */
+export const chunkBytes = 1024 * 1024;
 
 /** The range of entries that the log must contain. Written with every commit. */
 export interface LogBounds {
   readonly base: { readonly index: LogIndex; readonly term: HardState['term'] };
   readonly lastIndex: LogIndex;
+  readonly lastTerm?: Term | undefined;
   readonly commitIndex?: LogIndex | undefined;
 }
 
@@ -68,6 +74,8 @@ export function encodeHardState({ term, vote, damage, halt }: HardState): Buffer
           : {
               term: damage.term,
               lostTo: Number.isFinite(damage.lostTo) ? logIndex(damage.lostTo) : undefined,
+              lastIndex: damage.last?.index,
+              lastTerm: damage.last?.term,
             },
     }),
   );
@@ -83,9 +91,24 @@ export function decodeHardState(value: Uint8Array): HardState | undefined {
       damage:
         damage === undefined
           ? undefined
-          : { term: damage.term, lostTo: damage.lostTo ?? Number.POSITIVE_INFINITY },
+          : {
+              term: damage.term,
+              lostTo: damage.lostTo ?? Number.POSITIVE_INFINITY,
+              last: lastPosition(damage),
+            },
     };
   });
+}
+
+/** Undefined for a row that version 0.1.0 wrote. */
+export function lastPosition({
+  lastIndex: index,
+  lastTerm: term,
+}: {
+  readonly lastIndex?: LogIndex | undefined;
+  readonly lastTerm?: Term | undefined;
+}): LogPosition | undefined {
+  return index === undefined || term === undefined ? undefined : { index, term };
 }
 
 export function encodeBounds({ base, ...ends }: LogBounds): Buffer {
@@ -101,23 +124,30 @@ export function decodeBounds(value: Uint8Array): LogBounds | undefined {
   });
 }
 
-export function encodeEntry(entry: LogEntry, durableBefore: LogIndex): Buffer {
+export function encodeEntry(entry: LogEntry, durableBefore: LogIndex, previousTerm?: Term): Buffer {
   const data = entry.body.kind === 'command' ? Buffer.from(entry.body.data) : Buffer.alloc(0);
   const { index } = entry;
   return withChecksum(
-    encodeStored(QuorumEntryRow, { index, entry: entryToWire(entry), durableBefore, data }),
+    encodeStored(QuorumEntryRow, {
+      index,
+      entry: entryToWire(entry),
+      durableBefore,
+      previousTerm,
+      data,
+    }),
   );
 }
 
 /** An entry, and the last index that was durable before the write that stored it. */
-interface StoredEntry {
+export interface StoredEntry {
   readonly entry: LogEntry;
   readonly durableBefore: LogIndex;
+  readonly previousTerm: Term | undefined;
 }
 
 export function decodeEntry(value: Uint8Array): StoredEntry | undefined {
   return decodeChecked(value, (bytes) => {
-    const { index, entry, durableBefore, data } = QuorumEntryRow.decode(bytes);
+    const { index, entry, durableBefore, previousTerm, data } = QuorumEntryRow.decode(bytes);
     const { term, kind, voters, dataBytes } = entry ?? {
       term: makeTerm(0),
       kind: 'unspecified' as const,
@@ -125,20 +155,20 @@ export function decodeEntry(value: Uint8Array): StoredEntry | undefined {
       dataBytes: 0,
     };
     const body = entryBodyFromWire({ term, kind, voters, dataBytes }, data);
-    return { entry: { index, term, body }, durableBefore };
+    return { entry: { index, term, body }, durableBefore, previousTerm };
   });
 }
 
-export function encodeSnapshotRow(head: SnapshotHead, chunks: number): Buffer {
-  return withChecksum(encodeStored(QuorumSnapshotRow, { head: headToWire(head), chunks }));
+type SnapshotRow = Omit<QuorumSnapshotRow, 'head'> & { readonly head: SnapshotHead };
+
+export function encodeSnapshotRow({ head, ...chunks }: SnapshotRow): Buffer {
+  return withChecksum(encodeStored(QuorumSnapshotRow, { head: headToWire(head), ...chunks }));
 }
 
-export function decodeSnapshotRow(
-  value: Uint8Array,
-): { readonly head: SnapshotHead; readonly chunks: number } | undefined {
+export function decodeSnapshotRow(value: Uint8Array): SnapshotRow | undefined {
   return decodeChecked(value, (bytes) => {
-    const { head, chunks } = QuorumSnapshotRow.decode(bytes);
-    return { head: headFromWire(head), chunks };
+    const { head, ...chunks } = QuorumSnapshotRow.decode(bytes);
+    return { head: headFromWire(head), ...chunks };
   });
 }
 

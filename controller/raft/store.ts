@@ -10,15 +10,17 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type LogIndex, logIndex, term as makeTerm } from '../../proto/model/offset.ts';
+import { type LogIndex, logIndex, term as makeTerm, type Term } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { KeyValueChange, KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { PersistEffect, Snapshot } from './core/effects.ts';
-import type { LogEntry, LogPosition } from './core/log.ts';
-import type { HardState } from './core/state.ts';
+import { isUpToDate, type LogEntry, type LogPosition } from './core/log.ts';
+import type { HardState, Salvaged } from './core/state.ts';
 import {
   boundsKey,
+  chunkBytes,
   chunkKey,
+  damagedSnapshotKey,
   decodeBounds,
   decodeEntry,
   decodeHardState,
@@ -30,11 +32,10 @@ import {
   entryKey,
   hardStateKey,
   type LogBounds,
+  lastPosition,
   snapshotKey,
 } from './store-rows.ts';
-
-/** Snapshot bytes per row. */
-const chunkBytes = 1024 * 1024;
+import { loadSalvaged } from './store-salvage.ts';
 
 export interface QuorumStore {
   readonly loaded: LoadedQuorum;
@@ -47,8 +48,7 @@ export interface QuorumStore {
 export async function openQuorumStore(store: KeyValueStore): Promise<QuorumStore> {
   const { loaded, recovery, repairs } = loadQuorum(store);
   if (repairs.length > 0) await store.commit(repairs);
-  const last = loaded.entries.at(-1)?.index ?? loaded.base.index;
-  let bounds: LogBounds = { base: loaded.base, lastIndex: last };
+  let bounds = boundsOf(loaded);
   return {
     loaded,
     recovery,
@@ -67,6 +67,7 @@ class WriteBatch {
   #durableBefore: LogIndex;
   #base: LogPosition;
   #lastIndex: LogIndex;
+  #lastTerm: Term | undefined;
   #hardState: Buffer | undefined;
   readonly #commitIndex: LogIndex | undefined;
 
@@ -74,11 +75,17 @@ class WriteBatch {
     this.#base = bounds.base;
     this.#commitIndex = bounds.commitIndex;
     this.#lastIndex = bounds.lastIndex;
+    this.#lastTerm = bounds.lastTerm;
     this.#durableBefore = bounds.lastIndex;
   }
 
   get bounds(): LogBounds {
-    return { base: this.#base, lastIndex: this.#lastIndex, commitIndex: this.#commitIndex };
+    return {
+      base: this.#base,
+      lastIndex: this.#lastIndex,
+      lastTerm: this.#lastTerm,
+      commitIndex: this.#commitIndex,
+    };
   }
 
   add(effect: PersistEffect): void {
@@ -89,12 +96,15 @@ class WriteBatch {
       case 'truncate':
         this.#removeEntries(effect.from, this.#lastIndex);
         this.#lastIndex = logIndex(effect.from - 1);
+        this.#lastTerm = effect.lastTerm;
         // Replacement entries must not claim that the truncated ones are durable.
         this.#durableBefore = logIndex(Math.min(this.#durableBefore, effect.from - 1));
         return;
       case 'append':
         for (const entry of effect.entries) {
-          this.#put('quorum-log', entryKey(entry.index), encodeEntry(entry, this.#durableBefore));
+          const row = encodeEntry(entry, this.#durableBefore, this.#lastTerm);
+          this.#put('quorum-log', entryKey(entry.index), row);
+          this.#lastTerm = entry.term;
           this.#lastIndex = entry.index;
         }
         return;
@@ -108,6 +118,7 @@ class WriteBatch {
         this.#removeEntries(0, Number.MAX_SAFE_INTEGER);
         this.#base = { index: effect.snapshot.index, term: effect.snapshot.term };
         this.#lastIndex = effect.snapshot.index;
+        this.#lastTerm = effect.snapshot.term;
         // Likewise, recovery must not count the discarded log as lost.
         this.#durableBefore = logIndex(Math.min(this.#durableBefore, effect.snapshot.index));
         return;
@@ -140,12 +151,15 @@ class WriteBatch {
       key: entryKey(0),
       removeTo: entryKey(Number.MAX_SAFE_INTEGER),
     });
+    const chunkChecksums: number[] = [];
     for (let chunk = 0; chunk < chunks; chunk++) {
       const from = chunk * chunkBytes;
       const data = snapshot.data.subarray(from, from + chunkBytes);
       this.#put('quorum-snapshot', chunkKey(snapshot.index, chunk), Buffer.from(data));
+      chunkChecksums.push(crc32c(data));
     }
-    this.#put('quorum', snapshotKey, encodeSnapshotRow(snapshot, chunks));
+    this.#put('quorum', snapshotKey, encodeSnapshotRow({ head: snapshot, chunks, chunkChecksums }));
+    this.#changes.push({ table: 'quorum', key: damagedSnapshotKey, value: undefined });
   }
 }
 
@@ -155,6 +169,8 @@ export interface LoadedQuorum {
   readonly snapshot: Snapshot | undefined;
   readonly base: LogPosition;
   readonly entries: readonly LogEntry[];
+  /** Set while the log is damaged. */
+  readonly salvaged?: Salvaged | undefined;
   /** Entries up to here are committed, so no leader may replace them. */
   readonly commitIndex?: LogIndex | undefined;
 }
@@ -184,7 +200,7 @@ const emptyHardState: HardState = { term: makeTerm(0), vote: undefined, damage: 
  * Rows beyond the recorded bounds come from an incomplete write. They were never acknowledged and
  * are discarded. A missing or corrupt row within the bounds may have been acknowledged. The log
  * then ends before that row, the rest is quarantined, and a damage marker stops the member from
- * voting or leading until a leader has replaced the entries (rule B4.12).
+ * leading until its peers have replaced the entries (rules B4.12, B4.23).
  */
 export function loadQuorum(store: KeyValueStore): LoadResult {
   const hard = loadHardState(store);
@@ -207,13 +223,15 @@ export function loadQuorum(store: KeyValueStore): LoadResult {
   const lostTo = Math.max(recordedTo, durableTo, coveredTo);
   const isDamaged = last < lostTo || snapshot === 'damaged';
   const kept = entries.filter(({ index }) => index <= lostTo);
-  const marked = isDamaged ? withDamage(hard, lostTo) : hard;
+  const formerLast = bounds?.lastIndex === lostTo ? lastPosition(bounds) : undefined;
+  const marked = isDamaged ? withDamage(hard, lostTo, formerLast) : hard;
   const end = kept.at(-1)?.index ?? base.index;
   const loaded = {
     hard: marked,
     snapshot: snapshot === 'damaged' ? undefined : snapshot,
     base,
     entries: kept,
+    salvaged: marked.damage && loadSalvaged(store, end, snapshot === 'damaged'),
     commitIndex: logIndex(Math.min(bounds?.commitIndex ?? 0, end)),
   };
   const torn = stray + entries.length - kept.length;
@@ -314,27 +332,41 @@ function loadEntries(store: KeyValueStore, base: LogPosition): FoundEntries {
   return { entries, stray, durableTo };
 }
 
-function withDamage(hard: HardState, lostTo: number): HardState {
-  const before = hard.damage?.lostTo ?? 0;
-  return { ...hard, damage: { term: hard.term, lostTo: Math.max(before, lostTo) } };
+/** New damage adds to any that is not repaired yet. */
+function withDamage(hard: HardState, lostTo: number, end: LogPosition | undefined): HardState {
+  const before = hard.damage ?? { term: hard.term, lostTo, last: end };
+  const last = end && before.last && (isUpToDate(end, before.last) ? end : before.last);
+  const term = makeTerm(Math.max(before.term, hard.term));
+  return { ...hard, damage: { term, lostTo: Math.max(before.lostTo, lostTo), last } };
+}
+
+function boundsOf({ base, entries, commitIndex }: LoadedQuorum): LogBounds {
+  const last = entries.at(-1) ?? base;
+  return { base, lastIndex: last.index, lastTerm: last.term, commitIndex };
 }
 
 /** Builds one commit that quarantines or deletes bad rows and updates the marker and bounds. */
 function buildRepairs(
   store: KeyValueStore,
-  { hard, snapshot, base, entries, commitIndex }: LoadedQuorum,
+  loaded: LoadedQuorum,
   isDamaged: boolean,
 ): readonly KeyValueChange[] {
-  const lastIndex = entries.at(-1)?.index ?? base.index;
-  const from = entryKey(lastIndex + 1);
+  const { hard, snapshot, base } = loaded;
+  const bounds = boundsOf(loaded);
+  const from = entryKey(bounds.lastIndex + 1);
   const changes: KeyValueChange[] = [
     { table: 'quorum-log', key: from, removeTo: entryKey(Number.MAX_SAFE_INTEGER) },
     { table: 'quorum-log', key: entryKey(0), removeTo: entryKey(base.index + 1) },
-    { table: 'quorum', key: boundsKey, value: encodeBounds({ base, lastIndex, commitIndex }) },
+    { table: 'quorum', key: boundsKey, value: encodeBounds(bounds) },
     { table: 'quorum', key: hardStateKey, value: encodeHardState(hard) },
   ];
   if (!isDamaged) return changes;
-  if (snapshot === undefined) changes.push({ table: 'quorum', key: snapshotKey, value: undefined });
+  const head = snapshot === undefined ? store.get('quorum', snapshotKey) : undefined;
+  if (head !== undefined)
+    changes.push(
+      { table: 'quorum', key: snapshotKey, value: undefined },
+      { table: 'quorum', key: damagedSnapshotKey, value: head },
+    );
   const quarantined = [...store.range('quorum-log', { from })].map(({ key, value }) => ({
     table: 'quorum-damaged',
     key,

@@ -32,6 +32,7 @@ import type * as QuorumSim from '../sim/quorum/simulate.ts';
 import type * as Authority from '../sim/scenarios/authority.ts';
 import type * as Backups from '../sim/scenarios/backups.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
+import type * as DamagedQuorum from '../sim/scenarios/damaged-quorum.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Distant from '../sim/scenarios/distant-nodes.ts';
 import type * as Forks from '../sim/scenarios/forks.ts';
@@ -243,6 +244,10 @@ export const harnesses: readonly Harness[] = [
       module.expectRepairFromElr('all', 'flipped bit'),
     ),
   },
+  scenarioHarness<typeof DamagedQuorum>('raft-repair', 'test/sim/scenarios/damaged-quorum.ts', [
+    (module) => module.expectEntriesCombined(),
+    (module) => module.expectWaitWithoutCopy(),
+  ]),
   scenarioHarness<typeof Forks>('fork', 'test/sim/scenarios/forks.ts', [
     (module) => module.expectRollbackNoticed(),
     (module) => module.expectCommittedEntriesKept(),

@@ -126,6 +126,7 @@ export const quorumGoals: readonly string[] = [
   'quorum-log-repaired',
   'quorum-undisturbed',
   'damage-found',
+  'damage-scattered',
   'add-voter done',
   'remove-voter done',
   'transfer done',

@@ -18,7 +18,8 @@ export interface Snapshot extends SnapshotHead {
 export type PersistEffect =
   /** Writes the term, vote and damage marker atomically (rule B4.1). */
   | { readonly kind: 'persist-hard-state'; readonly hard: HardState }
-  | { readonly kind: 'truncate'; readonly from: LogIndex }
+  /** `lastTerm` is the term of the entry before `from`. */
+  | { readonly kind: 'truncate'; readonly from: LogIndex; readonly lastTerm?: Term }
   | { readonly kind: 'append'; readonly entries: readonly LogEntry[] }
   /** Replaces the stored snapshot and atomically deletes the entries through `compactTo`. */
   | { readonly kind: 'save-snapshot'; readonly snapshot: Snapshot; readonly compactTo: LogPosition }

@@ -7,7 +7,7 @@
  * Invariants:
  * 1. A member votes at most once per term, and persists the vote before sending it (rule B4.1).
  * 2. A member votes only for candidates whose log is at least as up to date as its own.
- * 3. A member with a damaged log neither campaigns nor votes (rule B4.12).
+ * 3. A member with a damaged log does not campaign, and votes only as its whole log would have (rule B4.12).
  */
 import { term as makeTerm } from '../../../proto/model/offset.ts';
 import { becomeLeader } from './leader.ts';
@@ -152,9 +152,11 @@ function wouldVote(ctx: StepContext, from: VoterId, request: PreVoteRequest): bo
   return !isRival || from < state.self;
 }
 
-/** Applies the election restriction (Raft §5.4.1). A member with a damaged log abstains. */
+/** Applies the election restriction (Raft §5.4.1). A damaged log abstains unless its former end is known. */
 function mayVoteFor({ hard, log }: RaftState, candidateLast: LogPosition): boolean {
-  if (hard.damage !== undefined) return false;
+  const formerLast = hard.damage?.last;
+  const coversLoss = formerLast !== undefined && isUpToDate(candidateLast, formerLast);
+  if (hard.damage !== undefined && !coversLoss) return false;
   return isUpToDate(candidateLast, log.last);
 }
 

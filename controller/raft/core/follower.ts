@@ -6,6 +6,7 @@
  * 2. Entries are appended only if the preceding entry matches (the Log Matching property).
  * 3. The response is sent only after the entries are flushed (rule B4.3).
  */
+
 import { invariant } from '../../../proto/model/invariant.ts';
 import {
   type LogIndex,
@@ -14,9 +15,9 @@ import {
   type Term,
 } from '../../../proto/model/offset.ts';
 import { advanceCommit } from './commit.ts';
-import type { LogEntry, LogPosition } from './log.ts';
+import type { LogEntry, LogFragment, LogPosition } from './log.ts';
 import type { AppendRequest, Envelope, MessageBody } from './messages.ts';
-import type { RaftState } from './state.ts';
+import { nothingSalvaged, type RaftState } from './state.ts';
 import {
   becomeFollower,
   emitEvent,
@@ -80,8 +81,13 @@ export function maybeClearDamage(
   // In a leader's log, all committed entries of earlier terms precede those of a later term.
   const isLaterTerm = (log.termAt(matchIndex) ?? 0) > hard.damage.term;
   if (!coversLoss && !isLaterTerm) return;
-  persistHardState(ctx, { ...hard, damage: undefined });
-  emitEvent(ctx, { event: 'quorum-log-repaired', index: matchIndex });
+  clearDamage(ctx, matchIndex);
+}
+
+export function clearDamage(ctx: StepContext, index: LogIndex): void {
+  persistHardState(ctx, { ...ctx.state.hard, damage: undefined });
+  patch(ctx, { salvaged: nothingSalvaged });
+  emitEvent(ctx, { event: 'quorum-log-repaired', index });
 }
 
 /** Responds after the flush, because the response vouches for the contents of the disk. */
@@ -105,18 +111,22 @@ export function reportsConflict(
   leader: VoterId,
   positions: readonly LogPosition[],
 ): boolean {
-  const { log, commitIndex } = ctx.state;
-  const committedTerm = log.termAt(commitIndex) ?? 0;
-  const conflict = positions.find(({ index, term }) =>
-    index > commitIndex ? term < committedTerm : term !== (log.termAt(index) ?? term),
-  );
+  const conflict = positions.find((position) => contradictsCommitted(ctx.state, position));
   if (conflict === undefined) return false;
   emitEvent(ctx, { event: 'quorum-log-conflict', leader, index: conflict.index });
   return true;
 }
 
+export function contradictsCommitted(
+  { log, commitIndex }: RaftState,
+  { index, term }: LogPosition,
+): boolean {
+  if (index > commitIndex) return term < (log.termAt(commitIndex) ?? 0);
+  return term !== (log.termAt(index) ?? term);
+}
+
 /** Appends the entries that the log lacks, after truncating any conflicting suffix. */
-function appendEntries(ctx: StepContext, entries: readonly LogEntry[]): void {
+export function appendEntries(ctx: StepContext, entries: readonly LogEntry[]): void {
   const { log, commitIndex } = ctx.state;
   const first = entries.findIndex(
     ({ index, term }) => index > commitIndex && log.termAt(index) !== term,
@@ -146,11 +156,11 @@ function truncate(ctx: StepContext, from: LogIndex): void {
     configurations: configurations.filter(({ index }) => index < from),
     flushedIndex: logIndex(Math.min(flushedIndex, from - 1)),
   });
-  ctx.effects.push({ kind: 'truncate', from });
+  ctx.effects.push({ kind: 'truncate', from, lastTerm: ctx.state.log.lastTerm });
 }
 
 /** Checks that indexes are contiguous, and that terms never decrease or exceed the leader's. */
-function isWellFormed(term: Term, { previous, entries }: AppendRequest): boolean {
+export function isWellFormed(term: Term, { previous, entries }: LogFragment): boolean {
   let last: LogPosition = previous;
   for (const entry of entries) {
     if (entry.index !== last.index + 1 || entry.term < last.term || entry.term > term) return false;

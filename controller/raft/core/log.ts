@@ -27,6 +27,12 @@ export interface LogPosition {
   readonly term: Term;
 }
 
+/** Consecutive entries of a log, and the position before them. */
+export interface LogFragment {
+  readonly previous: LogPosition;
+  readonly entries: readonly LogEntry[];
+}
+
 /** Estimates the size of an entry, including overhead, for use in byte limits. */
 export function entryBytes({ body }: LogEntry): number {
   switch (body.kind) {

@@ -6,7 +6,7 @@
  */
 import type { History } from '../../../proto/metadata/history.ts';
 import type { LogIndex, Term } from '../../../proto/model/offset.ts';
-import type { LogEntry, LogPosition } from './log.ts';
+import type { LogEntry, LogFragment, LogPosition } from './log.ts';
 import type { Voter, VoterId } from './voter.ts';
 
 export interface Envelope {
@@ -29,7 +29,10 @@ export type MessageBody =
   | AppendRejected
   | SnapshotChunk
   | SnapshotProgress
-  | TimeoutNow;
+  | TimeoutNow
+  | RepairRequest
+  | RepairEntries
+  | RepairChunk;
 
 /** Asks whether the receiver would grant a vote, without changing its state (rule B4.5). */
 export interface PreVoteRequest {
@@ -90,12 +93,16 @@ export interface SnapshotHead extends LogPosition {
   readonly checksum: number;
 }
 
-/** InstallSnapshot: one chunk of snapshot data, starting at `offset`. */
-export interface SnapshotChunk {
-  readonly kind: 'snapshot-chunk';
+/** Snapshot data, starting at `offset`. */
+export interface SnapshotPart {
   readonly head: SnapshotHead;
   readonly offset: number;
   readonly data: Uint8Array;
+}
+
+/** InstallSnapshot: one chunk of the leader's snapshot. */
+export interface SnapshotChunk extends SnapshotPart {
+  readonly kind: 'snapshot-chunk';
   readonly round: number;
 }
 
@@ -110,4 +117,22 @@ export interface SnapshotProgress {
 /** Makes the target of a leadership transfer start an election immediately. */
 interface TimeoutNow {
   readonly kind: 'timeout-now';
+}
+
+/** A damaged member asks a peer of any role for what follows its intact prefix (rule B4.23). */
+export interface RepairRequest {
+  readonly kind: 'repair-request';
+  readonly last: LogPosition;
+  readonly commitIndex: LogIndex;
+  /** The checksum of a snapshot that the sender has up to `offset`. */
+  readonly checksum: number;
+  readonly offset: number;
+}
+
+export interface RepairEntries extends LogFragment {
+  readonly kind: 'repair-entries';
+}
+
+export interface RepairChunk extends SnapshotPart {
+  readonly kind: 'repair-chunk';
 }

@@ -5,6 +5,7 @@
  * Messages from peers never make it throw. Late, duplicate, misaddressed and impossible messages
  * are ignored (rule B4.16).
  */
+
 import { type LogIndex, logIndex } from '../../../proto/model/offset.ts';
 import { onFlushed } from './commit.ts';
 import type { Effect, Snapshot } from './effects.ts';
@@ -33,8 +34,21 @@ import { type LogEntry, LogView } from './log.ts';
 import { onChangeVoters } from './membership.ts';
 import type { Envelope } from './messages.ts';
 import { onRead } from './read-index.ts';
+import {
+  askIfUnknown,
+  onRepairChunk,
+  onRepairEntries,
+  onRepairRequest,
+  startRepair,
+} from './repair.ts';
 import { onSnapshotChunk, onSnapshotProgress, onSnapshotTaken } from './snapshot.ts';
-import type { HardState, RaftState, RaftTiming } from './state.ts';
+import {
+  type HardState,
+  nothingSalvaged,
+  type RaftState,
+  type RaftTiming,
+  type Salvaged,
+} from './state.ts';
 import {
   adoptTerm,
   becomeFollower,
@@ -56,6 +70,7 @@ export interface MemberOptions {
   /** The position before the first entry; at or before the snapshot. */
   readonly base: { readonly index: LogIndex; readonly term: HardState['term'] };
   readonly entries: readonly LogEntry[];
+  readonly salvaged?: Salvaged | undefined;
   /** The stored commit index, if any. */
   readonly commitIndex?: LogIndex | undefined;
   readonly now: number;
@@ -91,6 +106,7 @@ export function createMember(options: MemberOptions): RaftState {
     electionDueAt: now + Math.floor(timing.electionMs * (0.25 + 0.5 * options.random)),
     campaign: 0,
     incoming: undefined,
+    salvaged: options.salvaged ?? nothingSalvaged,
     role: { kind: 'follower' },
   };
   // A sole voter campaigns immediately.
@@ -169,7 +185,10 @@ function onHalt(ctx: StepContext, halt: Uint8Array | undefined): void {
 
 function onTimer(ctx: StepContext): void {
   if (ctx.state.role.kind === 'leader') onLeaderTimer(ctx);
-  else if (ctx.now >= ctx.state.electionDueAt) campaign(ctx, 'timeout');
+  else if (ctx.now >= ctx.state.electionDueAt) {
+    startRepair(ctx);
+    campaign(ctx, 'timeout');
+  }
 }
 
 function onMessage(ctx: StepContext, message: Envelope): void {
@@ -177,10 +196,15 @@ function onMessage(ctx: StepContext, message: Envelope): void {
   // `to` includes the storage ID, so messages for this node's previous disk are dropped (B4.9).
   if (message.to !== self || message.from === self || message.term > maxTerm) return;
   const { body } = message;
+  if (body.kind === 'pre-vote-request' || body.kind === 'repair-request')
+    askIfUnknown(ctx, message.from);
   // These handlers decide for themselves whether to adopt the sender's term.
   if (body.kind === 'pre-vote-request') return onPreVoteRequest(ctx, message.from, body);
   if (body.kind === 'pre-vote-response') return onPreVoteResponse(ctx, message, body);
   if (body.kind === 'vote-request') return onVoteRequest(ctx, message, body);
+  if (body.kind === 'repair-request') return onRepairRequest(ctx, message.from, body);
+  if (body.kind === 'repair-entries') return onRepairEntries(ctx, message, body);
+  if (body.kind === 'repair-chunk') return onRepairChunk(ctx, message, body);
   adoptTerm(ctx, message.term);
   if (message.term < hard.term) return onStaleTermMessage(ctx, message);
   onCurrentTermMessage(ctx, message);
@@ -207,6 +231,9 @@ function onCurrentTermMessage(ctx: StepContext, message: Envelope): void {
     case 'pre-vote-request':
     case 'pre-vote-response':
     case 'vote-request':
+    case 'repair-request':
+    case 'repair-entries':
+    case 'repair-chunk':
       return;
   }
 }

@@ -13,7 +13,13 @@ import { advanceCommit } from './commit.ts';
 import type { Snapshot } from './effects.ts';
 import { maybeClearDamage, reply, reportsConflict } from './follower.ts';
 import { entryBytes, LogView } from './log.ts';
-import type { Envelope, SnapshotChunk, SnapshotHead, SnapshotProgress } from './messages.ts';
+import type {
+  Envelope,
+  SnapshotChunk,
+  SnapshotHead,
+  SnapshotPart,
+  SnapshotProgress,
+} from './messages.ts';
 import { type Progress, recordContact } from './progress.ts';
 import type { IncomingSnapshot } from './state.ts';
 import {
@@ -82,17 +88,18 @@ export function sendChunk(ctx: StepContext, id: VoterId, progress: Progress): bo
   const isSame = progress.snapshot?.index === snapshot.index;
   if (isSame && progress.isPaused) return false;
   const offset = isSame ? (progress.snapshot?.offset ?? 0) : 0;
-  const { index, term, voters, bytes, checksum } = snapshot;
   sendBeforeFlush(ctx, id, {
     kind: 'snapshot-chunk',
-    head: { index, term, voters, bytes, checksum },
-    offset,
-    data: snapshot.data.subarray(offset, offset + timing.chunkBytes),
+    ...chunkOf(snapshot, offset, timing.chunkBytes),
     round: role.round,
   });
-  const transfer = { index, offset, sentAt: ctx.now, round: role.round };
+  const transfer = { index: snapshot.index, offset, sentAt: ctx.now, round: role.round };
   setProgress(ctx, id, { ...progress, isPaused: true, snapshot: transfer });
   return true;
+}
+
+export function chunkOf({ data, ...head }: Snapshot, offset: number, bytes: number): SnapshotPart {
+  return { head, offset, data: data.subarray(offset, offset + bytes) };
 }
 
 export function onSnapshotProgress(
@@ -137,7 +144,8 @@ export function onSnapshotChunk(ctx: StepContext, message: Envelope, chunk: Snap
     );
     return;
   }
-  const incoming = bufferChunk(ctx, chunk);
+  const incoming = withChunk(ctx.state.incoming, chunk);
+  patch(ctx, { incoming });
   if (incoming.received === head.bytes) {
     finishReceiving(ctx, incoming);
     const isInstalled = ctx.state.commitIndex >= head.index;
@@ -158,8 +166,10 @@ export function onSnapshotChunk(ctx: StepContext, message: Envelope, chunk: Snap
 }
 
 /** Adds the chunk if it is the next in sequence. A different snapshot resets the buffer. */
-function bufferChunk(ctx: StepContext, { head, offset, data }: SnapshotChunk): IncomingSnapshot {
-  const existing = ctx.state.incoming;
+export function withChunk(
+  existing: IncomingSnapshot | undefined,
+  { head, offset, data }: SnapshotPart,
+): IncomingSnapshot {
   const isSame =
     existing?.head.index === head.index &&
     existing.head.term === head.term &&
@@ -168,20 +178,19 @@ function bufferChunk(ctx: StepContext, { head, offset, data }: SnapshotChunk): I
     isSame && existing !== undefined
       ? existing
       : { head, chunks: [], received: 0, checksum: crc32c(new Uint8Array(0)) };
-  const fits = offset === before.received && before.received + data.length <= head.bytes;
-  const after = fits
-    ? {
-        head,
-        chunks: [...before.chunks, data],
-        received: before.received + data.length,
-        checksum: crc32c(data, before.checksum),
-      }
-    : before;
-  patch(ctx, { incoming: after });
-  return after;
+  if (offset !== before.received || before.received + data.length > head.bytes) return before;
+  return {
+    head,
+    chunks: [...before.chunks, data],
+    received: before.received + data.length,
+    checksum: crc32c(data, before.checksum),
+  };
 }
 
-function finishReceiving(ctx: StepContext, { head, chunks, checksum }: IncomingSnapshot): void {
+export function finishReceiving(
+  ctx: StepContext,
+  { head, chunks, checksum }: IncomingSnapshot,
+): void {
   patch(ctx, { incoming: undefined });
   if (checksum !== head.checksum) {
     rejectSnapshot(ctx, head, 'checksum mismatch');

@@ -12,10 +12,10 @@
 import type { LogIndex, Term } from '../../../proto/model/offset.ts';
 import type { Snapshot } from './effects.ts';
 import type { RequestId, VoterChange } from './inputs.ts';
-import type { LogView } from './log.ts';
+import type { LogFragment, LogPosition, LogView } from './log.ts';
 import type { SnapshotHead } from './messages.ts';
 import type { Progress } from './progress.ts';
-import type { Configuration, VoterId } from './voter.ts';
+import type { Configuration, Voter, VoterId } from './voter.ts';
 
 /** State that is persisted in one atomic write (rule B4.1). */
 export interface HardState {
@@ -23,7 +23,7 @@ export interface HardState {
   readonly term: Term;
   /** Cleared only when the term increases (rule B4.2). */
   readonly vote: VoterId | undefined;
-  /** Set while acknowledged entries may be missing. Blocks voting and campaigning (rule B4.12). */
+  /** Set while acknowledged entries may be missing. Blocks campaigning, and limits voting (rule B4.12). */
   readonly damage: Damage | undefined;
   /** Why the member must not campaign or lead. Opaque to Raft (rule B4.21). */
   readonly halt?: Uint8Array | undefined;
@@ -35,6 +35,24 @@ interface Damage {
   readonly term: Term;
   /** The highest index that may have been acknowledged, or infinity if unknown. */
   readonly lostTo: number;
+  /** Where the log ended before the damage, if that is known. */
+  readonly last?: LogPosition | undefined;
+}
+
+/** What a damaged store still has intact beyond the damage. */
+export interface Salvaged {
+  /** In index order. */
+  readonly fragments: readonly LogFragment[];
+  readonly snapshot?: SalvagedSnapshot | undefined;
+  /** The voters that these name. The intact prefix may know none, or only former ones. */
+  readonly voters: readonly Voter[];
+}
+
+export const nothingSalvaged: Salvaged = { fragments: [], voters: [] };
+
+export interface SalvagedSnapshot {
+  readonly head: SnapshotHead;
+  readonly chunks: readonly { readonly offset: number; readonly data: Uint8Array }[];
 }
 
 /** Timeouts and size limits. */
@@ -79,6 +97,7 @@ export interface RaftState {
   readonly campaign: number;
   /** A partially received snapshot. */
   readonly incoming: IncomingSnapshot | undefined;
+  readonly salvaged: Salvaged;
   readonly role: Role;
 }
 

@@ -133,12 +133,12 @@ describe('Raft log store', () => {
     await corruptRow(storage, 'quorum-log', entryKey(3));
     const { loaded, recovery } = await openQuorumStore(await openKeyValues(storage));
     expect(recovery.damagedFrom).toBe(3);
-    expect(loaded.hard.damage).toEqual({ term: 1, lostTo: 5 });
+    expect(loaded.hard.damage).toEqual({ term: 1, lostTo: 5, last: { index: 5, term: 1 } });
     expect(loaded.entries.map(({ index }) => index)).toEqual([1, 2]);
     const keyValues = await openKeyValues(storage);
     expect([...keyValues.range('quorum-damaged', {})]).toHaveLength(3);
     const again = await openQuorumStore(keyValues);
-    expect(again.loaded.hard.damage).toEqual({ term: 1, lostTo: 5 });
+    expect(again.loaded.hard.damage).toEqual({ term: 1, lostTo: 5, last: { index: 5, term: 1 } });
   });
 
   it('reports damage when the log ends before its recorded last index', async () => {

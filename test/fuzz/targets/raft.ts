@@ -102,15 +102,11 @@ const rowCheckers: readonly ((row: Buffer) => void)[] = [
     checkDecoder(
       {
         decode: decodeEntry,
-        encode: ({ entry, durableBefore }) => encodeEntry(entry, durableBefore),
+        encode: (stored) => encodeEntry(stored.entry, stored.durableBefore, stored.previousTerm),
       },
       row,
     ),
-  (row) =>
-    checkDecoder(
-      { decode: decodeSnapshotRow, encode: ({ head, chunks }) => encodeSnapshotRow(head, chunks) },
-      row,
-    ),
+  (row) => checkDecoder({ decode: decodeSnapshotRow, encode: encodeSnapshotRow }, row),
 ];
 
 function repairRow(input: Buffer): Buffer {

@@ -27,7 +27,7 @@ export const raftStoreMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'controller/raft/store.ts',
-        find: 'isDamaged ? withDamage(hard, lostTo) : hard',
+        find: 'isDamaged ? withDamage(hard, lostTo, formerLast) : hard',
         replace: 'hard',
       },
     ],

@@ -45,7 +45,7 @@ export const raftMutants: readonly Mutant[] = [
     patches: [
       {
         file: 'controller/raft/core/election.ts',
-        find: 'if (hard.damage !== undefined) return false;',
+        find: 'if (hard.damage !== undefined && !coversLoss) return false;',
         replace: '',
       },
       {
@@ -53,6 +53,27 @@ export const raftMutants: readonly Mutant[] = [
         find: 'state.hard.damage === undefined',
         replace: 'true',
       },
+    ],
+  },
+  {
+    name: 'raft-repair/end-early',
+    rule: 'B4.23',
+    breaks: 'A damaged member leads before its log has reached its former end.',
+    patches: [
+      {
+        file: 'controller/raft/core/repair.ts',
+        find: 'isUpToDate(log.last, formerLast)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'raft-repair/discard-salvaged-entries',
+    rule: 'B4.23',
+    breaks:
+      'The intact entries after a damaged one are not used, although they may be the last copy.',
+    patches: [
+      { file: 'controller/raft/core/repair.ts', find: 'attach(ctx, fragment);', replace: ';' },
     ],
   },
   {

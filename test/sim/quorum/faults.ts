@@ -1,10 +1,11 @@
 /**
  * Injects random, temporary faults into a quorum. All stay within Raft's fault model: disks keep
- * flushed data, and at most one log out of three or more is corrupted.
+ * flushed data, and corruption leaves an intact copy of every committed entry.
  */
-import type { Clock } from '../../../proto/runtime/clock.ts';
+
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { choose, type World } from '../world.ts';
+import { corruptRow } from './damage.ts';
 import type { Machine } from './machine.ts';
 import type { Member } from './member.ts';
 import type { FaultKind, QuorumSwarm } from './swarm.ts';
@@ -106,14 +107,40 @@ export class QuorumFaults {
     else this.#recordOutcome(leader.addVoter(member.voter), 'add-voter');
   }
 
-  /** Kills a member and corrupts one of its entries, at most once per run. */
+  /** Kills one member or all, and corrupts one row of each, at most once per run. */
   #damage(member: Member): void {
     if (this.#damaged !== undefined || this.#swarm.initialVoters < 3) return;
     this.#damaged = member;
-    member.machine.kill();
-    void corruptOneEntry(member.machine, this.#world.time.clock, this.#random).then(() => {
+    if (this.#random.below(2) === 0) return this.#damageAll(member);
+    this.#corrupt(member, 'quorum-log', (rows) => this.#random.below(Math.max(1, rows.length)));
+  }
+
+  /** Corrupts a different committed entry on every member, or on `first` perhaps its snapshot. */
+  #damageAll(first: Member): void {
+    this.#world.reach('damage-scattered');
+    const covered = this.#random.below(2) === 0 ? (first.quorum?.state.snapshot?.index ?? 0) : 0;
+    const taken = new Set<number>();
+    for (const member of this.#members) {
+      const committed = member.quorum?.state.commitIndex ?? 0;
+      if (member === first && covered > 0) this.#corrupt(member, 'quorum-snapshot', () => 0);
+      else
+        this.#corrupt(member, 'quorum-log', (rows) => {
+          const free = rows.filter((at) => at > covered && at <= committed && !taken.has(at));
+          const index = free.length === 0 ? -1 : choose(this.#random, free);
+          taken.add(index);
+          return rows.indexOf(index);
+        });
+    }
+  }
+
+  #corrupt(
+    { machine }: Member,
+    ...row: [table: string, pick: (indexes: number[]) => number]
+  ): void {
+    machine.kill();
+    void corruptRow(machine.storage.mount(this.#world.time.clock), ...row).then(() => {
       this.#world.reach('damage-done');
-      this.#later(300, () => member.machine.start());
+      this.#later(300, () => machine.start());
     });
   }
 
@@ -138,24 +165,4 @@ export class QuorumFaults {
   #upTo(ms: number): number {
     return 1 + this.#random.below(ms);
   }
-}
-
-/** Flips a bit in one log entry, bypassing the quorum store. */
-async function corruptOneEntry(
-  machine: Machine,
-  clock: Clock,
-  random: SeededRandom,
-): Promise<void> {
-  const store = await machine.storage.mount(clock).open('meta', {
-    durability: 'synced',
-    tables: ['quorum-log'],
-  });
-  const rows = [...store.range('quorum-log', {})];
-  const row = rows[random.below(Math.max(1, rows.length))];
-  if (row !== undefined) {
-    const value = Buffer.from(row.value);
-    value.writeUInt8(value.readUInt8(value.length - 1) ^ 1, value.length - 1);
-    await store.commit([{ table: 'quorum-log', key: row.key, value }]);
-  }
-  await store.close();
 }

@@ -137,7 +137,7 @@ export class Machine {
         storageId,
         incarnationId: incarnationId(`00000000-0000-4000-8000-${suffix}`),
         minFeatureLevel: 1,
-        maxFeatureLevel: 1,
+        maxFeatureLevel: 2,
       },
       network: this.#world.network.of(nodeId),
       clock,

@@ -346,7 +346,7 @@ describe('a controller with a corrupt quorum log', () => {
     await time.complete(store.commit([{ table: 'quorum-log', key, value }]), 1_000);
     await time.complete(store.close(), 1_000);
 
-    await run(damaged, second);
+    await run(damaged);
     expect(eventCounts()).toEqual([1, 0]);
     await run(damaged, second, third);
     expect(eventCounts()).toEqual([2, 1]);
