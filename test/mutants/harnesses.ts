@@ -249,7 +249,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectWaitWithoutCopy(),
   ]),
   scenarioHarness<typeof Forks>('fork', 'test/sim/scenarios/forks.ts', [
-    (module) => module.expectRollbackNoticed(),
+    (module) => module.expectRollbackNoticed('metadata'),
     (module) => module.expectCommittedEntriesKept(),
     (module) => module.expectBrokerRevealsFork(),
     (module) => module.expectForkHalts(true),

@@ -16,6 +16,11 @@ describe('decoding the inter-node handshake message', () => {
     expect(readHello(bytes)).toEqual({ kind: 'hello', hello, used: bytes.length });
   });
 
+  test("carries a controller's metadata revision, if it has one", () => {
+    const extended = { ...hello, identity: { ...hello.identity, metadataRevision: 2 ** 40 } };
+    expect(readHello(encodeHello(extended))).toEqual({ kind: 'hello', hello: extended, used: 92 });
+  });
+
   test('reports incomplete until the last byte and does not consume trailing bytes', () => {
     const bytes = encodeHello(hello);
     for (let length = 0; length < bytes.length; length++) {

@@ -3,12 +3,24 @@ import {
   expectBrokerRevealsFork,
   expectChosenHistoryReturns,
   expectCommittedEntriesKept,
+  expectDigestStartsAtLevel2,
+  expectForeignChangeHalts,
   expectForkHalts,
   expectRollbackNoticed,
 } from './forks.ts';
 
 describe('a voter that is restored from an old copy', () => {
-  it('waits for the others if a voter knows that it once had more', expectRollbackNoticed);
+  it.each(['metadata', 'handshake'] as const)(
+    'waits for the others if a voter knows from its %s that it once had more',
+    expectRollbackNoticed,
+  );
+});
+
+describe('an upgraded cluster', () => {
+  it(
+    'has no digest at feature level 1, and agrees on one from level 2 on',
+    expectDigestStartsAtLevel2,
+  );
 });
 
 describe('a fork of the metadata', () => {
@@ -18,6 +30,8 @@ describe('a fork of the metadata', () => {
     expectForkHalts(true));
 
   it('keeps committed entries that conflict with an election alone', expectCommittedEntriesKept);
+
+  it('is revealed by a committed change of another history', expectForeignChangeHalts);
 
   it('is revealed by a restarted broker', expectBrokerRevealsFork);
 

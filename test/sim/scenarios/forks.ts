@@ -1,7 +1,9 @@
 /** Scenarios in which a voter is restored from an old copy of its disk (S100, S101). */
+
 import { deepStrictEqual, match, ok, rejects, strictEqual } from 'node:assert';
 import { type Client, openClient } from '../../../client/client.ts';
 import { chooseHistory } from '../../../controller/state/quorum-recovery.ts';
+import { encodeChange, record } from '../../../proto/metadata/records.ts';
 import { readAll } from '../../client/support/records.ts';
 import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
@@ -13,15 +15,18 @@ const combined = Array<'broker,controller'>(3).fill('broker,controller');
 const values = (prefix: string): string[] => [0, 1, 2].map((number) => `${prefix}-${number}`);
 const ordersOfNode2 = ['early', 'middle', 'late'].flatMap(values);
 
+/** Node 3 leaves a few changes after the copy, or hangs at once and later reads node 1's handshakes. */
+type Evidence = 'metadata' | 'handshake';
+
 interface Options {
   readonly roles?: ClusterSwarm['roles'];
-  /** Whether node 3 leaves only after it has seen node 1 go beyond its copy. */
-  readonly hasWitness?: boolean;
+  /** How node 3 learns that node 1 went beyond its copy, if it does. */
+  readonly evidence?: Evidence;
   readonly snapshots?: ClusterSwarm['snapshots'];
 }
 
 /** Node 1 is copied and node 3 leaves. Nodes 1 and 2 go on and lose power, and node 1 is restored. */
-async function restoreNode1({ roles = combined, hasWitness = false, snapshots }: Options = {}) {
+async function restoreNode1({ roles = combined, evidence, snapshots }: Options = {}) {
   const { world, cluster, client } = await startCluster(roles, 3_000, { snapshots });
   const run = <Value>(work: Promise<Value>) => world.time.complete(work, 60_000);
   const node = (id: number) => cluster.node(id) as SimNode;
@@ -41,15 +46,17 @@ async function restoreNode1({ roles = combined, hasWitness = false, snapshots }:
   const read = async (topic: string): Promise<string[]> => {
     const reader = await connect();
     const records = await run(readAll(reader, { topic, from: 'earliest', follow: false }));
-    return records.map((record) => record.text());
+    return records.map((each) => each.text());
   };
   await run(client.admin.createTopic({ name: 'orders', assignment: [[1, 2, 3]] }));
   await write(client, 'orders', 'early');
   await world.time.advance(1_000);
   const copy = copyStorage(node(1));
-  if (hasWitness) for (const name of ['a', 'b', 'c']) await run(client.admin.createTopic({ name }));
+  if (evidence === 'metadata')
+    for (const name of ['a', 'b', 'c']) await run(client.admin.createTopic({ name }));
   await world.time.advance(100);
-  node(3).kill();
+  if (evidence === 'handshake') node(3).pause();
+  else node(3).kill();
   await write(client, 'orders', 'middle');
   node(1).restart();
   await world.time.advance(4_000);
@@ -60,6 +67,8 @@ async function restoreNode1({ roles = combined, hasWitness = false, snapshots }:
   await world.time.advance(1_000);
   node(2).losePower();
   node(1).loseDisk(copy);
+  node(3).resume();
+  await world.time.advance(100);
   const forks = () => cluster.nodes.map(({ running }) => running?.controller?.forks.problem);
   return { world, cluster, run, node, connect, write, start, read, forks };
 }
@@ -192,9 +201,9 @@ function filesUnder({ disk }: SimNode, folder: string): string {
   return content(child(child(disk.tree.root, 'data'), folder));
 }
 
-/** Node 3's own metadata shows that node 1 once had more, so they wait for node 2. */
-export async function expectRollbackNoticed(): Promise<void> {
-  const { cluster, run, connect, start, read, forks } = await restoreNode1({ hasWitness: true });
+/** Node 3 knows that node 1 once had more, so they wait for node 2. */
+export async function expectRollbackNoticed(evidence: Evidence): Promise<void> {
+  const { cluster, run, connect, start, read, forks } = await restoreNode1({ evidence });
   await start(1, 3);
   strictEqual(cluster.activeController, undefined, 'B4.22 a rolled-back voter formed a quorum');
   await start(2);
@@ -205,4 +214,47 @@ export async function expectRollbackNoticed(): Promise<void> {
   const client = await connect();
   strictEqual((await run(client.admin.health())).status, 'healthy');
   ok(cluster.nodes.every(({ running }) => running?.readiness.isReady));
+}
+
+/** Node 3 has no digest yet when it returns, and node 2 starts from a snapshot that has one. */
+export async function expectDigestStartsAtLevel2(): Promise<void> {
+  const snapshots = { everyBytes: 500, trailingBytes: 0, chunkBytes: 512 };
+  const { world, cluster, client } = await startCluster(combined, 3_000, {
+    snapshots,
+    initialFeatureLevel: 1,
+  });
+  const run = <Value>(work: Promise<Value>) => world.time.complete(work, 60_000);
+  const digests = () =>
+    new Set(
+      cluster.nodes.flatMap(({ running }) =>
+        [running?.controller, running?.broker].map((role) => role?.image.history.digest),
+      ),
+    );
+  await run(client.admin.createTopic({ name: 'before' }));
+  deepStrictEqual(digests(), new Set([0]));
+  cluster.node(3)?.kill();
+  await run(client.admin.finalizeFeatures());
+  for (const name of ['a', 'b', 'c', 'd'])
+    await run(client.admin.createTopic({ name, replicationFactor: 2 }));
+  cluster.node(2)?.losePower();
+  for (const node of cluster.nodes) node.start();
+  await world.time.advance(8_000);
+  strictEqual((await run(client.admin.health())).status, 'healthy');
+  ok(digests().size === 1 && !digests().has(0));
+}
+
+/** As after a machine was reverted with its memory, the leader commits a change of another history. */
+export async function expectForeignChangeHalts(): Promise<void> {
+  const { world, cluster } = await startCluster(combined, 3_000);
+  const foreign = encodeChange([
+    record('historyExtended', { previousDigest: 1, digest: 2, spanId: 3, stored: [] }),
+    record('groupConfigChanged', { group: 'g', config: new Map([['a', 'b']]), owner: '' }),
+  ]);
+  void cluster.activeController?.running?.controller?.quorum
+    .propose(foreign)
+    .catch(() => undefined);
+  await world.time.advance(3_000);
+  strictEqual(cluster.activeController, undefined);
+  strictEqual(cluster.image.groupConfigs.size, 0);
+  ok(cluster.nodes.every(({ running }) => running?.controller?.forks.problem !== undefined));
 }
