@@ -49,8 +49,8 @@ export class ForkGuard implements MessageGuard {
   readonly #tag: number;
   /** The history in each voter's last message on its current link. */
   readonly #latest = new Map<VoterId, History>();
-  /** The highest revision that each voter has shown to this process. */
-  readonly #shown = new Map<VoterId, number>();
+  /** By voter tag, the highest revision that this process has heard the voter to have stored. */
+  readonly #stored = new Map<number, number>();
   #fork: Fork | undefined;
 
   constructor(options: ForkGuardOptions) {
@@ -60,9 +60,8 @@ export class ForkGuard implements MessageGuard {
     this.#tag = voterTag(storageIdOf(options.self));
     options.endpoint.watch({
       onUp: ({ nodeId, storageId, metadataRevision }) => {
-        const peer = voterId(nodeId, storageId);
-        this.#latest.delete(peer);
-        if (metadataRevision !== undefined) this.#noteShown(peer, metadataRevision);
+        this.#latest.delete(voterId(nodeId, storageId));
+        if (metadataRevision !== undefined) this.#noteStored(voterTag(storageId), metadataRevision);
       },
       onDown: () => undefined,
     });
@@ -92,7 +91,7 @@ export class ForkGuard implements MessageGuard {
   historyFor(peer: VoterId): History | undefined {
     const own = this.#history;
     const voter = voterTag(storageIdOf(peer));
-    const stored = Math.max(storedBy(own.stored, voter), this.#shown.get(peer) ?? 0);
+    const stored = Math.max(storedBy(own.stored, voter), this.#stored.get(voter) ?? 0);
     if (own.revision === 0 && stored === 0) return undefined;
     const spans = spansSince(own, this.#latest.get(peer)?.revision ?? 0);
     return { ...own, spans, stored: [{ voter, revision: revision(stored) }] };
@@ -101,7 +100,7 @@ export class ForkGuard implements MessageGuard {
   admits({ from, history }: Envelope): boolean {
     if (history === undefined) return this.#fork === undefined;
     this.#latest.set(from, history);
-    this.#noteShown(from, history.revision);
+    this.#noteStored(voterTag(storageIdOf(from)), history.revision);
     const isChosen = this.#fork !== undefined && isEndedBy(this.#fork, history);
     return isChosen || this.agreesWith(nodeIdOf(from), history);
   }
@@ -114,7 +113,10 @@ export class ForkGuard implements MessageGuard {
     // A node that was removed from the cluster is refused, but cannot stop it.
     if (!this.#isMember(node)) return !isForked;
     if (isForked) this.#haltFor(node, history);
-    else this.#options.quorum().expectStored(logIndex(storedBy(history.stored, this.#tag)));
+    else {
+      for (const each of history.stored) this.#noteStored(each.voter, each.revision);
+      this.#options.quorum().expectStored(logIndex(storedBy(history.stored, this.#tag)));
+    }
     return !isForked;
   }
 
@@ -142,8 +144,8 @@ export class ForkGuard implements MessageGuard {
     return stateMachine.image.brokers.has(node) || voters.some(({ nodeId }) => nodeId === node);
   }
 
-  #noteShown(peer: VoterId, shown: number): void {
-    this.#shown.set(peer, Math.max(shown, this.#shown.get(peer) ?? 0));
+  #noteStored(voter: number, stored: number): void {
+    this.#stored.set(voter, Math.max(stored, this.#stored.get(voter) ?? 0));
   }
 
   #haltFor(node: NodeId, history: History | undefined): void {

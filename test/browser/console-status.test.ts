@@ -2,7 +2,11 @@ import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { describeFork } from '../../controller/state/core/fork.ts';
 import type { StateMessage } from '../../proto/console/messages.ts';
+import { emptyHistory } from '../../proto/metadata/history.ts';
+import { nodeId } from '../../proto/model/ids.ts';
+import { revision } from '../../proto/model/offset.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { browserPath, expectText, launch, openPage } from './open-browser.ts';
 
@@ -190,6 +194,21 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
     const link = await page.locator('.problem a').first().getAttribute('href');
     const guide = await fetch(`http://${cluster.httpAddresses[0]}${link}`);
     expect(await guide.text()).toContain('## A replica has halted');
+  });
+
+  it('shows a fork of the metadata, with a link to the guide', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    const fork = describeFork({
+      sides: [[1, 3], [2]].map((nodes, at) => ({
+        nodes: nodes.map(nodeId),
+        history: { ...emptyHistory, revision: revision(61 - at), digest: 0x5e0c91d2 * (at + 1) },
+      })),
+    });
+    const page = await openWithFeed(cluster, { ...state, isStale: true, controller: null, fork });
+    await expectText(page, '#banner', 'nodes 1, 3 have history 5e0c91d2 at revision 61');
+    const link = await page.locator('#banner a').getAttribute('href');
+    const guide = await fetch(`http://${cluster.httpAddresses[0]}${link}`);
+    expect(await guide.text()).toContain('--choose-history');
   });
 
   it('shows partition health as unknown when the node has no metadata', async () => {

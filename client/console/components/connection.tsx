@@ -5,7 +5,7 @@ import { findPeerConsoles } from '../core/peer-consoles.ts';
 import type { FeedStatus } from '../feed-stream.ts';
 import { store } from '../store.ts';
 import { Field, formValues } from './forms.tsx';
-import { Problem } from './layout.tsx';
+import { Problem, WithGuideLink } from './layout.tsx';
 
 const redirectAfterMs = 10_000;
 
@@ -59,7 +59,14 @@ export function ConnectionBanner() {
   const { feed, cluster } = store;
   if (feed.kind === 'lost' && store.isFeedLost)
     return feed.status === 401 ? null : <LostFeed {...feed} />;
-  if (cluster.fork !== undefined) return <p class="banner">{cluster.fork}</p>;
+  if (cluster.fork !== undefined)
+    return (
+      <p class="banner">
+        <span>
+          <WithGuideLink text={cluster.fork} />
+        </span>
+      </p>
+    );
   if (store.isHealthKnown || cluster.timestampMs === 0) return null;
   return (
     <p class="banner">

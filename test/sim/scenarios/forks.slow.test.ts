@@ -10,8 +10,8 @@ import {
 } from './forks.ts';
 
 describe('a voter that is restored from an old copy', () => {
-  it.each(['metadata', 'handshake'] as const)(
-    'waits for the others if a voter knows from its %s that it once had more',
+  it.each(['metadata', 'handshake', 'broker'] as const)(
+    'waits for the others if a voter knows that it once had more (evidence: %s)',
     expectRollbackNoticed,
   );
 });

@@ -15,8 +15,11 @@ const combined = Array<'broker,controller'>(3).fill('broker,controller');
 const values = (prefix: string): string[] => [0, 1, 2].map((number) => `${prefix}-${number}`);
 const ordersOfNode2 = ['early', 'middle', 'late'].flatMap(values);
 
-/** Node 3 leaves a few changes after the copy, or hangs at once and later reads node 1's handshakes. */
-type Evidence = 'metadata' | 'handshake';
+/**
+ * Node 3 leaves a few changes after the copy, or hangs at once and later reads node 1's handshakes, or
+ * hears from a broker that kept running.
+ */
+type Evidence = 'metadata' | 'handshake' | 'broker';
 
 interface Options {
   readonly roles?: ClusterSwarm['roles'];
@@ -203,8 +206,10 @@ function filesUnder({ disk }: SimNode, folder: string): string {
 
 /** Node 3 knows that node 1 once had more, so they wait for node 2. */
 export async function expectRollbackNoticed(evidence: Evidence): Promise<void> {
-  const { cluster, run, connect, start, read, forks } = await restoreNode1({ evidence });
-  await start(1, 3);
+  const roles = evidence === 'broker' ? ([...combined, 'broker'] as const) : combined;
+  const { cluster, run, connect, start, read, forks } = await restoreNode1({ evidence, roles });
+  await start(3);
+  await start(1);
   strictEqual(cluster.activeController, undefined, 'B4.22 a rolled-back voter formed a quorum');
   await start(2);
   await start();
