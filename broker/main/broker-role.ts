@@ -3,6 +3,7 @@
 import type { BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import type { BrokerEpoch } from '../../proto/model/offset.ts';
@@ -92,6 +93,9 @@ export interface BrokerRoleOptions {
   onFailure(error: unknown): void;
 }
 
+/** Enough for the largest batch over a slow link. */
+const copyTimeoutMs = 15_000;
+
 export class BrokerRole {
   readonly #options: BrokerRoleOptions;
   readonly #cluster: ClusterMember;
@@ -111,6 +115,7 @@ export class BrokerRole {
   #queues: QueueCoordinators | undefined;
   #shareLeaders: ShareLeaders | undefined;
   #backups: BrokerBackups | undefined;
+  #calls: BrokerCalls | undefined;
 
   constructor(options: BrokerRoleOptions) {
     this.#options = options;
@@ -304,6 +309,15 @@ export class BrokerRole {
     metadata.watch(() => api.shareLeaders.onMetadataChanged());
     serveForwarded(api, calls, clock);
     calls.handle(brokerMethods.measureDisk, () => Promise.resolve(api.admin.measureDisk()));
+    calls.handle(brokerMethods.copyBatches, (request) => {
+      if (this.#replicaManager !== undefined)
+        return this.#replicaManager.batchRepairs.serve(request);
+      throw new HighwaterError(
+        'LEADER_NOT_AVAILABLE',
+        `broker ${nodeId} has not opened its logs yet`,
+      );
+    });
+    this.#calls = calls;
     calls.listen();
     this.#queueHolds.start(calls);
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
@@ -467,6 +481,15 @@ export class BrokerRole {
       logs,
       node: this.#replicaRuntime,
       tiers: this.tiering,
+      copyBatches: (node, request) => {
+        invariant(
+          this.#calls !== undefined,
+          'a broker must serve requests before it opens replicas',
+        );
+        // A repair moves on to the next replica instead of retrying.
+        const once = { timeoutMs: copyTimeoutMs, signal: AbortSignal.abort() };
+        return this.#calls.toBroker(() => node, brokerMethods.copyBatches, request, once);
+      },
       logger: runtime.logger,
       refreshBatchSize: runtime.partitionsAtOnce,
       isLeaseHeld: () => this.#cluster.membership.isLeaseHeld,

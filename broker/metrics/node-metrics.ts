@@ -225,6 +225,16 @@ function addScrubCounters(registry: MetricsRegistry, node: NodeView): void {
   for (const [name, help, key] of rows) {
     registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);
   }
+  registry.counter(
+    'highwater_repaired_batches_total',
+    'Batches copied from other replicas to repair damaged logs.',
+    () => node.batchRepairs()?.repairedBatches ?? 0,
+  );
+  registry.gauge(
+    'highwater_damaged_ranges',
+    'Damaged ranges of offsets that no other replica has been able to supply.',
+    () => node.batchRepairs()?.unrepaired().length ?? 0,
+  );
 }
 
 function addTrafficMetrics(registry: MetricsRegistry, traffic: TrafficStats): void {

@@ -15,6 +15,7 @@ import type { TransactionStats } from '../coordinator/transaction/transaction-co
 import type { ShareLeader } from '../queue/share-leader.ts';
 import type { LogMaintenance } from '../replication/log-maintenance.ts';
 import type { Partition } from '../replication/partition.ts';
+import type { BatchRepairs } from '../replication/repair/batch-repairs.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AuditLog } from '../security/audit-log.ts';
 import type { NodeCertificates } from '../security/certificates.ts';
@@ -111,6 +112,7 @@ export interface NodeView {
         'counts' | 'compaction' | 'flushLatency' | 'space' | 'haltedReplicas' | 'quarantinedLogs'
       >
     | undefined;
+  batchRepairs(): Pick<BatchRepairs, 'repairedBatches' | 'unrepaired'> | undefined;
   /** Undefined without remote storage. */
   backupStatus(): BackupStatus | undefined;
   isReady(): boolean;
@@ -164,6 +166,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     shareLeaders: () => broker?.shareLeaders() ?? [],
     statePools: () => broker?.statePools,
     maintenance: () => broker?.replicaManager?.maintenance,
+    batchRepairs: () => broker?.replicaManager?.batchRepairs,
     backupStatus: () => broker?.backupStatus,
     isReady,
     isActiveController: () => controller?.quorum.status.isActive ?? false,

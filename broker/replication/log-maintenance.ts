@@ -25,6 +25,8 @@ export interface LogMaintenanceOptions {
     replicas(): Iterable<PartitionDriver>;
     find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined;
   };
+  /** Whether damaged batches are repaired in place, which any replica may be able to supply. */
+  repairsBatches(): boolean;
   /** Called after a scrub has found corruption and saved a copy of it. */
   onDamage(driver: PartitionDriver, damage: FoundDamage): void;
   /** Called when a failed replica can accept writes again, or is needed for an election. */
@@ -88,7 +90,7 @@ export class LogMaintenance {
     isDue: (driver) =>
       driver.log.corruptFiles.hasQueued &&
       (!driver.isStopped || hasFailedLog(driver)) &&
-      hasRepairSource(driver),
+      (this.#options.repairsBatches() || hasRepairSource(driver)),
     run: (driver) => this.#scrubCorruptFile(driver),
   };
   /** Replicas that get a retention run ahead of the regular pass. */
@@ -309,11 +311,14 @@ export class LogMaintenance {
 
   /** Scrubs the log, or only `path`. Resolves to true if it found corruption. */
   async #scrub(driver: PartitionDriver, throttle: TokenBucket, path?: string): Promise<boolean> {
-    const report = await this.#options.logs.scrub(driver, throttle, path);
+    const report = await this.#options.logs.scrub(driver, throttle, path, (damage) => {
+      this.#options.onDamage(driver, damage);
+      // Damage that cannot be repaired must not hide damage that can.
+      return this.#options.repairsBatches();
+    });
     this.counts.scrubbedBytes += report?.bytes ?? 0;
     if (report?.damage === undefined) return false;
     this.counts.damagesFound++;
-    this.#options.onDamage(driver, report.damage);
     return true;
   }
 }
@@ -338,6 +343,6 @@ export function hasRepairSource(driver: PartitionDriver): boolean {
   );
 }
 
-function hasFailedLog({ state: { role } }: PartitionDriver): boolean {
+export function hasFailedLog({ state: { role } }: PartitionDriver): boolean {
   return role.kind === 'stopped' && role.reason === 'log-failed';
 }

@@ -456,6 +456,11 @@ class CorruptFiles {
     this.#seen.delete(path);
   }
 
+  /** The log has been repaired, so any further error is new. */
+  clear(): void {
+    for (const path of this.#seen) if (!this.#queue.includes(path)) this.forget(path);
+  }
+
   /**
    * Requeues a file that could not be scrubbed or repaired. A stopped replica would not reread it.
    */

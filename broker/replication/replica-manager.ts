@@ -17,7 +17,9 @@ import {
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
+import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { Steps } from '../../proto/model/steps.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
@@ -26,16 +28,25 @@ import type { FoundDamage } from '../storage/cleaner/log-scrubber.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { logName } from '../storage/log-key.ts';
+import { parseSegmentFileName } from '../storage/segment/segment-files.ts';
+import { decideNextStep, type UnrepairedRange } from './core/batch-repair.ts';
 import { FormerReplicas } from './former-replicas.ts';
 import { LeaderRefresher, type LeaderRefresherOptions } from './leader/leader-refresher.ts';
-import { hasRepairSource, LogMaintenance } from './log-maintenance.ts';
+import { hasFailedLog, hasRepairSource, LogMaintenance } from './log-maintenance.ts';
 import { LogProvisioner } from './log-provisioner.ts';
 import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
 import { brokersDiffer, partitionMetadata, topicLogConfig } from './partition-metadata.ts';
-import { RepairTracker, ReplicaRepair, repairTarget } from './replica-repair.ts';
+import { BatchRepairs, type BatchRepairsOptions } from './repair/batch-repairs.ts';
+import {
+  RepairTracker,
+  type RepairVerdict,
+  ReplicaRepair,
+  repairTarget,
+} from './replica-repair.ts';
 
 export interface ReplicaManagerOptions
   extends ReplicaHost,
+    BatchRepairsOptions,
     Pick<LeaderRefresherOptions, 'refreshBatchSize'> {
   readonly logs: LogDirectory;
   readonly logger: Logger;
@@ -57,6 +68,7 @@ export class ReplicaManager {
   /** True if the last image came from a recovered quorum, so what it lacks was not deleted. */
   #isAfterQuorumLoss = false;
   readonly maintenance: LogMaintenance;
+  readonly batchRepairs: BatchRepairs;
   readonly #repair: ReplicaRepair;
   readonly #repairTracker: RepairTracker;
   readonly #former: FormerReplicas;
@@ -83,12 +95,21 @@ export class ReplicaManager {
     this.#former = new FormerReplicas(open);
     this.#provisioner = new LogProvisioner(options, open);
     this.#refresher = new LeaderRefresher(options, (driver) => this.#refresh(driver));
+    this.batchRepairs = new BatchRepairs(options, {
+      clock: options.node.clock,
+      image: () => this.#image,
+      whileClosed: (log, task) => this.#whileClosed(log.key, task),
+      onAttempt: (log, unrepaired) => this.#enqueue(() => this.#afterRepair(log, unrepaired)),
+      onReadError: ({ key }, error) =>
+        this.find(key.topicId, key.partition)?.log.corruptFiles.record(error),
+    });
     this.maintenance = new LogMaintenance({
       logs: options.logs,
       clock: options.node.clock,
       logger: options.logger,
       topicName: (topicId) => this.#image?.topics.get(topicId)?.name,
       hosted: this,
+      repairsBatches: () => this.#repairsBatches,
       onDamage: (driver, damage) => this.#enqueue(() => this.#onCorruption(driver, damage)),
       onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),
     });
@@ -146,7 +167,10 @@ export class ReplicaManager {
       } else if (previous !== undefined) this.#dropTopic(previous);
     }
     if (this.#unconfigured.size > 0) this.#configureRest();
-    if (brokersDiffer(before, image)) this.#refresher.onBrokersChanged(this.replicas());
+    if (brokersDiffer(before, image)) {
+      this.#refresher.onBrokersChanged(this.replicas());
+      this.batchRepairs.retrySoon();
+    }
     if (added.length > 0) this.#enqueue(() => this.#open(added));
   }
 
@@ -162,6 +186,7 @@ export class ReplicaManager {
 
   stop(): void {
     this.maintenance.stop();
+    this.batchRepairs.stop();
     // Prevents queued tasks from opening replicas that would never be stopped.
     this.#image = undefined;
     for (const driver of this.#drivers.values()) driver.step({ kind: 'stop' });
@@ -191,12 +216,15 @@ export class ReplicaManager {
       const driver = this.find(topicId, key.partition);
       if (driver === undefined) added.push(key);
       else {
-        if (this.#needsRepair(driver, { topic, partition })) {
+        const verdict = this.#repairVerdict(driver, { topic, partition });
+        if (verdict !== 'open') {
           this.#close(driver);
           added.push(key);
         }
-        // Update even a replica that was just closed: it must resign if it was elected.
-        this.#applyMetadata(driver, topic, partition);
+        // Update even a replica that was just closed: it must resign if it was elected. Only an
+        // unclean winner is truncated as the leader, and then leads.
+        if (verdict !== 'truncate' || partition.leader !== nodeId)
+          this.#applyMetadata(driver, topic, partition);
       }
     }
     this.#drop(removed);
@@ -216,11 +244,15 @@ export class ReplicaManager {
     driver.log.clearDamage().catch((error: unknown) => this.#options.node.fail(error));
   }
 
-  /** True if the replica must be closed so that its log can be repaired. */
-  #needsRepair(driver: PartitionDriver, hosted: HostedPartition): boolean {
-    if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return false;
+  /** Unless the result is `open`, the replica must be closed so that its log can be repaired. */
+  #repairVerdict(driver: PartitionDriver, hosted: HostedPartition): RepairVerdict {
+    if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return 'open';
     const log = this.#options.logs.get(driver);
-    return log !== undefined && this.#repair.decide(repairTarget(log, hosted)) !== 'open';
+    return log === undefined ? 'open' : this.#repair.decide(repairTarget(log, hosted));
+  }
+
+  get #repairsBatches(): boolean {
+    return this.#image !== undefined && hasLevel2(this.#image.featureLevel);
   }
 
   #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
@@ -233,7 +265,7 @@ export class ReplicaManager {
   /** Starts a repair. Without a replica to copy from, keeps serving the intact records instead. */
   async #onCorruption(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
     const { topicId, partition } = driver;
-    const hasOthers = hasRepairSource(driver);
+    const hasOthers = this.#repairsBatches || hasRepairSource(driver);
     this.#options.logger.error(
       'log-damaged',
       hasOthers
@@ -242,11 +274,47 @@ export class ReplicaManager {
       { topicId, partition, ...damage },
     );
     if (!hasOthers) return driver.log.corruptFiles.requeue(damage.path);
-    if (this.find(topicId, partition) !== driver) return;
+    const log = this.#assignment(driver) && this.#options.logs.get(driver);
+    if (log === undefined || this.find(topicId, partition) !== driver) return;
+    if (!this.#repairsBatches) return this.#markDamaged(log, damage.at, false);
+    // Go by the file's name. Misplaced batches can lead a scan to offsets of another segment.
+    const base = parseSegmentFileName(damage.path.slice(log.folder.length + 1)) ?? damage.at;
+    this.batchRepairs.request(log, offset(Math.min(base, damage.at)), offset(base + 1));
+  }
+
+  /** Makes the replica suspect, and opens it again if its damage allows that. */
+  async #markDamaged(log: PartitionLog, at: Offset, isRepairable: boolean): Promise<void> {
     // Do this first, or the end of an earlier refill could clear the new marker.
-    this.#repair.forget({ key: driver });
-    await driver.log.markDamage(damage.at);
-    await this.#replace(driver);
+    this.#repair.forget(log);
+    await log.markDamage(at, isRepairable);
+    await this.#replace(log.key);
+  }
+
+  async #afterRepair(log: PartitionLog, unrepaired: readonly UnrepairedRange[]): Promise<void> {
+    if (log.isClosed || this.#assignment(log.key) === undefined) return;
+    const { damage } = log;
+    const driver = this.find(log.key.topicId, log.key.partition);
+    const replica = {
+      marker: damage === undefined ? 'none' : damage.isRepairable ? 'repairable' : 'lost-records',
+      hasFailed: driver !== undefined && hasFailedLog(driver) && log.isTruncating,
+      isReplaceable: driver !== undefined && hasRepairSource(driver),
+    } as const;
+    const next = decideNextStep(replica, unrepaired);
+    if (next.kind === 'truncate') return this.#markDamaged(log, next.at, false);
+    if (next.kind === 'suspend' && next.at !== damage?.at)
+      return this.#markDamaged(log, next.at, true);
+    if (next.kind !== 'whole') return;
+    driver?.log.corruptFiles.clear();
+    if (replica.marker === 'repairable') {
+      await log.clearDamage();
+      await this.#replace(log.key);
+    } else if (driver !== undefined && hasFailedLog(driver)) await this.#reopen(driver);
+  }
+
+  #whileClosed(key: TopicIdPartition, task: () => Promise<boolean>): Promise<boolean> {
+    return new Promise((resolve, reject) =>
+      this.#enqueue(() => this.#replace(key, () => task().then(resolve, reject))),
+    );
   }
 
   /** Reopens a replica whose log had failed, typically on a full disk. */
@@ -262,9 +330,14 @@ export class ReplicaManager {
     this.#options.logger.info('log-reopened', 'Reopened a replica whose log had failed.', fields);
   }
 
-  async #replace(driver: PartitionDriver): Promise<void> {
-    this.#close(driver);
-    await this.#open([{ topicId: driver.topicId, partition: driver.partition }]);
+  async #replace(
+    { topicId, partition }: TopicIdPartition,
+    meanwhile?: () => Promise<void>,
+  ): Promise<void> {
+    const driver = this.find(topicId, partition);
+    if (driver !== undefined) this.#close(driver);
+    if (meanwhile !== undefined) await meanwhile();
+    await this.#open([{ topicId, partition }]);
   }
 
   /** Reapplies the current metadata, unless the replica has been closed or replaced. */
@@ -331,6 +404,11 @@ export class ReplicaManager {
       if (this.find(key.topicId, key.partition) !== undefined) continue;
       const replica = repairTarget(log, assignment);
       const verdict = this.#repair.decide(replica);
+      if (log.damage?.isRepairable === true && verdict !== 'truncate') {
+        log.configure(topicLogConfig(assignment.topic));
+        this.batchRepairs.retrySoon(log);
+        this.batchRepairs.request(log, log.damage.at, log.logEndOffset);
+      }
       if (verdict === 'wait') continue;
       if (verdict === 'truncate') {
         this.#repairTracker.beforeTruncation(log);

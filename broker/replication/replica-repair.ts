@@ -1,6 +1,7 @@
 /**
- * Repairs a corrupt or suspect replica by truncating what cannot be trusted, so that replication
- * refills it from the leader.
+ * Truncates what cannot be trusted in a corrupt or suspect replica, so that replication refills it
+ * from the leader. From feature level 2, `repair/` replaces damaged batches in place, and this is
+ * left with the logs that have lost their end, or whose damaged part the leader does not have.
  *
  * Nothing is truncated while the replica may be needed: another replica must lead, and this one
  * must be out of the ISR. It stays suspect until it rejoins (rule 6.6). Even a corrupt replica
@@ -13,7 +14,9 @@ import type { PartitionState } from '../../proto/generated/highwater/metadata/v1
 import { predatesUncleanElection } from '../../proto/metadata/eligibility.ts';
 import type { HostedPartition } from '../../proto/metadata/image.ts';
 import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
+import type { Offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import type { PartitionLog } from '../storage/log/partition-log.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
@@ -22,7 +25,7 @@ import { agreedEpoch } from './core/verified-epoch.ts';
 import type { PartitionDriver } from './partition-driver.ts';
 
 /** `wait` keeps the replica closed: it needs a truncation that is not allowed yet. */
-type RepairVerdict = 'open' | 'wait' | 'truncate';
+export type RepairVerdict = 'open' | 'wait' | 'truncate';
 
 export interface RepairTarget {
   readonly log: PartitionLog;
@@ -52,6 +55,10 @@ export class ReplicaRepair {
 
   decide(replica: RepairTarget): RepairVerdict {
     const { log, partition } = replica;
+    if (log.damage?.isRepairable === true) {
+      if (this.#wasElectedUncleanly(partition)) return 'truncate';
+      return partition.leader === undefined ? 'open' : 'wait';
+    }
     if (this.#refilling.has(logName(log.key))) return 'open';
     if (log.damage === undefined && this.#keptRecords.has(logName(log.key))) return 'open';
     const isCorrupt = holdsDamage(log);
@@ -65,6 +72,7 @@ export class ReplicaRepair {
 
   /** Durably removes the part of the log that cannot be trusted. */
   async truncate({ log, partition, isCompacted }: RepairTarget): Promise<void> {
+    if (log.damage?.isRepairable === true) return acceptLoss(log, log.damage.at);
     // Never truncate the refill: the leader may already have proposed this replica for the ISR.
     this.#refilling.add(logName(log.key));
     const agreed = agreedEpoch(log.verifiedEpoch, log.epochs);
@@ -190,6 +198,17 @@ export class RepairTracker {
     if (before === undefined) return false;
     return log.storedEnd < before.end && (log.verifiedEpoch ?? 0) <= before.verifiedEpoch;
   }
+}
+
+/**
+ * An unclean winner leads with the intact part that it reported, and keeps a copy of the rest.
+ * Without space for that copy, it leads with its damage.
+ */
+async function acceptLoss(log: PartitionLog, at: Offset): Promise<void> {
+  await log.markDamage(at);
+  await log.truncateTo(at, { keepCopy: true }).catch((error: unknown) => {
+    if (!(error instanceof FileSystemError && error.isFull)) throw error;
+  });
 }
 
 /** True if the log still contains the corrupt range. */

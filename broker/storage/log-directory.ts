@@ -15,13 +15,14 @@ import {
   type CompactionRequest,
   LogCompactor,
 } from './cleaner/log-compactor.ts';
-import { LogScrubber, type ScrubReport } from './cleaner/log-scrubber.ts';
+import { type FoundDamage, LogScrubber, type ScrubReport } from './cleaner/log-scrubber.ts';
 import { mayExpire } from './core/log-policies.ts';
 import type { CleanShutdown } from './data-directory.ts';
 import type { DiskSpace } from './disk-space.ts';
 import { type FlushLatency } from './flush/flush-latency.ts';
 import { Checkpointer, maxConcurrentCheckpoints } from './log/checkpointer.ts';
 import { listQuarantine, quarantineFolder, removeLogs } from './log/log-removal.ts';
+import { LogRepair } from './log/log-repair.ts';
 import { PartitionLog } from './log/partition-log.ts';
 import type { LogLimits } from './log-config.ts';
 import { type LogContext, logFolderPath, type StorageOptions } from './log-context.ts';
@@ -226,10 +227,23 @@ export class LogDirectory {
     key: TopicIdPartition,
     throttle: TokenBucket,
     path?: string,
+    onDamage?: (damage: FoundDamage) => boolean,
   ): Promise<ScrubReport | undefined> {
     const log = this.#find(key);
     if (log === undefined) return undefined;
-    return this.#runInBackground(throttle, () => this.#scrubber.scrub(log, throttle, path));
+    return this.#runInBackground(throttle, () =>
+      this.#scrubber.scrub(log, throttle, path, onDamage),
+    );
+  }
+
+  /** Runs a task on the files of a damaged log. Resolves to undefined if the log is closed. */
+  repair<Result>(
+    log: PartitionLog,
+    task: (files: LogRepair) => Promise<Result>,
+  ): Promise<Result | undefined> {
+    return this.#runInBackground(undefined, async () =>
+      log.isClosed ? undefined : task(await LogRepair.open(this.#context, log)),
+    );
   }
 
   /** A cheap check of whether compaction may have work to do. */

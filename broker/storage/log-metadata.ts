@@ -24,6 +24,8 @@ export interface LogPosition {
 export interface LogDamage {
   readonly at: Offset;
   readonly logEndBefore: Offset;
+  /** The log still has its end, and is whole once its batches are repaired. From feature level 2. */
+  readonly isRepairable?: true;
 }
 
 /** Everything that is known about a log without opening its files. */
@@ -66,6 +68,7 @@ const flags = {
   cached: 8,
   verifiedEnd: 16,
   transactions: 32,
+  repairable: 64,
 } as const;
 const version = 1;
 
@@ -105,7 +108,10 @@ export function mayLackRecords(
   hasLostPageCache: boolean,
 ): boolean {
   if (metadata === undefined || metadata === 'damaged') return metadata === 'damaged';
-  return metadata.damage !== undefined || (hasLostPageCache && metadata.reliedOnPageCache);
+  // Until it is repaired, such a replica reports as suspect by itself. The controller would go on
+  // distrusting it afterwards, and could be left without any replica to elect.
+  const isDamaged = metadata.damage !== undefined && metadata.damage.isRepairable !== true;
+  return isDamaged || (hasLostPageCache && metadata.reliedOnPageCache);
 }
 
 /**
@@ -113,7 +119,7 @@ export function mayLackRecords(
  * |---|---|
  * | 1 | version, 1 |
  * | 1 | flags: 1 flush=os, 2 truncating, 4 damaged, 8 relied on page cache, 16 has verified end, |
- * | | 32 has transactions |
+ * | | 32 has transactions, 64 the damage is repairable |
  * | 8 × 9 | the `numbers` below |
  * | 8 × 2 | only if damaged: first bad offset, and the log end offset at that time |
  * | 8 | only if flagged: the verified end |
@@ -141,6 +147,7 @@ export function encodeLogMetadata(metadata: LogMetadata): Buffer {
     (metadata.flushMode === 'os' ? flags.os : 0) |
     (metadata.isTruncating ? flags.truncating : 0) |
     (metadata.damage === undefined ? 0 : flags.damaged) |
+    (metadata.damage?.isRepairable ? flags.repairable : 0) |
     (metadata.verifiedEnd === undefined ? 0 : flags.verifiedEnd) |
     (metadata.hasTransactions ? flags.transactions : 0) |
     (metadata.reliedOnPageCache ? flags.cached : 0);
@@ -202,7 +209,8 @@ export function decodeLogMetadata(bytes: Buffer): LogMetadata | undefined {
     verifiedEpoch,
     verifiedEnd: (flagBits & flags.verifiedEnd) === 0 ? undefined : offset(number()),
     epochs: decodeEpochs(bytes.subarray(at, end)),
-    damage,
+    damage:
+      damage && (flagBits & flags.repairable) !== 0 ? { ...damage, isRepairable: true } : damage,
     reliedOnPageCache: (flagBits & flags.cached) !== 0,
     hasTransactions: (flagBits & flags.transactions) !== 0,
   };

@@ -335,6 +335,14 @@ export class LogStore {
     return this.#nodeValue('stamp');
   }
 
+  /**
+   * Whether damaged batches are repaired in place, as they are from feature level 2. Recovery runs
+   * before the level is known, but the store gets its checksums at the same one.
+   */
+  repairsBatches(): boolean {
+    return 'hasChecksums' in this.#store && this.#store.hasChecksums === true;
+  }
+
   journalFloor(): number {
     return savedJournalFloor(this.#store) ?? 1;
   }

@@ -58,6 +58,13 @@ groups:
           severity: warning
         annotations:
           summary: "A broker keeps logs that the metadata does not assign to it. Save or delete them, as docs/operations/damaged-storage.md describes."
+      - alert: HighwaterRecordsDamaged
+        expr: max(highwater_damaged_ranges) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: "A log has damaged records that no other replica has supplied. See Handle corruption in docs/operations/replace-a-disk.md."
       - alert: HighwaterBrokerDegraded
         expr: max(highwater_broker_degraded) > 0
         for: 2m

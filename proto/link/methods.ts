@@ -6,6 +6,7 @@
 import { VerifyTokenResponse } from '../generated/highwater/lock/v1/records.ts';
 import * as backup from '../generated/highwater/peer/v1/backup.ts';
 import * as control from '../generated/highwater/peer/v1/control.ts';
+import * as repair from '../generated/highwater/peer/v1/repair.ts';
 import * as telemetry from '../generated/highwater/peer/v1/telemetry.ts';
 import * as txn from '../generated/highwater/peer/v1/transaction.ts';
 import * as queue from '../generated/highwater/queue/v1/records.ts';
@@ -94,6 +95,8 @@ export const brokerMethods = defineMethods('forward', {
   copyState: [51, backup.CopyShardRequest, backup.CopyShardResponse],
   storeLog: [52, backup.StoreLogRequest, backup.StoreLogResponse],
   requestPoint: [53, backup.RequestPointRequest, admin.CreateRecoveryPointResponse],
+  // From a replica with damaged batches to any other replica. Needs feature level 2.
+  copyBatches: [60, repair.CopyBatchesRequest, repair.CopyBatchesResponse],
 });
 
 /** Served by every node, for the web console and the metrics of its peers. */

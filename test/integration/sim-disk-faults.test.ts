@@ -114,7 +114,10 @@ describe('a follower that finds corruption while its ISR expansion is in flight'
 
   /** Leaves the follower in the ISR, without the last record and cut off from the leader. */
   async function setUp() {
-    const running = await startCluster(['controller', 'broker', 'broker'], 3_000);
+    // From level 2, the follower would keep its log and wait for the batch.
+    const running = await startCluster(['controller', 'broker', 'broker'], 3_000, {
+      initialFeatureLevel: 1,
+    });
     const { world, cluster, client } = running;
     const { time, network } = world;
     const [controller, leader, follower] = cluster.nodes;

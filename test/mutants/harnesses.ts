@@ -31,6 +31,7 @@ import type * as ClusterSim from '../sim/cluster/simulate.ts';
 import type * as QuorumSim from '../sim/quorum/simulate.ts';
 import type * as Authority from '../sim/scenarios/authority.ts';
 import type * as Backups from '../sim/scenarios/backups.ts';
+import type * as DamagedBatches from '../sim/scenarios/damaged-batches.ts';
 import type * as DamagedLeader from '../sim/scenarios/damaged-leader.ts';
 import type * as DamagedQuorum from '../sim/scenarios/damaged-quorum.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
@@ -254,6 +255,15 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectBrokerRevealsFork(),
     (module) => module.expectForkHalts(true),
     (module) => module.expectChosenHistoryReturns(2),
+  ]),
+  scenarioHarness<typeof DamagedBatches>('batch-repair', 'test/sim/scenarios/damaged-batches.ts', [
+    (module) => module.expectScatteredDamageRepaired('shutdown'),
+    (module) => module.expectScatteredDamageRepaired('crash'),
+    (module) => module.expectForeignBatchesReplaced(),
+    (module) => module.expectNothingBroughtBack(),
+    (module) => module.expectTombstoneNotLost(),
+    (module) => module.expectLossReported(),
+    (module) => module.expectUncommittedTailDropped(),
   ]),
   {
     name: 'lost-logs',

@@ -7,6 +7,7 @@ import { bundleProgram } from '../support/bundle-program.ts';
 import { applyPatch, type Mutant } from './patch.ts';
 import { accessMutants } from './patches/access.ts';
 import { backupMutants } from './patches/backup.ts';
+import { batchRepairMutants } from './patches/batch-repair.ts';
 import { controllerMutants } from './patches/controller.ts';
 import { degradationMutants } from './patches/degradation.ts';
 import { distanceMutants } from './patches/distance.ts';
@@ -62,6 +63,7 @@ export const mutants: readonly Mutant[] = [
   ...producerMutants,
   ...storageMutants,
   ...lostLogMutants,
+  ...batchRepairMutants,
   ...tieringMutants,
   ...backupMutants,
   ...mirrorMutants,

@@ -58,9 +58,22 @@ export class LogScrubber {
     return log.logEndOffset !== log.logStartOffset;
   }
 
-  /** Checks the log, or only the segment at `path`, until damage is found or `throttle` closes. */
-  async scrub(log: PartitionLog, throttle: TokenBucket, path?: string): Promise<ScrubReport> {
+  /**
+   * Checks the log, or only the segment at `path`, until `throttle` closes or damage is found. If
+   * `onDamage` returns true, it goes on with the next segment instead. Reports the last damage.
+   */
+  async scrub(
+    log: PartitionLog,
+    throttle: TokenBucket,
+    path?: string,
+    onDamage?: (damage: FoundDamage) => boolean,
+  ): Promise<ScrubReport> {
     let bytes = 0;
+    let last: FoundDamage | undefined;
+    const stopsAt = (damage: FoundDamage | undefined): boolean => {
+      last = damage ?? last;
+      return damage !== undefined && onDamage?.(damage) !== true;
+    };
     if (!this.mayScrub(log)) return { bytes, damage: undefined };
     // The scan ends at the checkpoint end, but a reader may have hit corruption beyond it.
     if (path !== undefined) await log.flush();
@@ -69,7 +82,7 @@ export class LogScrubber {
       const damage = await log.runOperation(async () =>
         checkLogStart(log, await this.#listFiles(log)),
       );
-      if (damage !== undefined) return { bytes, damage };
+      if (stopsAt(damage)) return { bytes, damage };
     }
     const onlyPath = path === undefined ? undefined : resolveSuspectPath(log, files, path);
     for (const file of stableFiles(log, files)) {
@@ -79,9 +92,9 @@ export class LogScrubber {
       bytes += file.bytes;
       if (corruption === undefined) continue;
       const damage = await log.runOperation(() => this.#confirm(log, file));
-      if (damage !== undefined) return { bytes, damage };
+      if (stopsAt(damage)) break;
     }
-    return { bytes, damage: undefined };
+    return { bytes, damage: last };
   }
 
   #listFiles(log: PartitionLog): Promise<SegmentFile[]> {
@@ -152,7 +165,7 @@ export class LogScrubber {
     const last = this.#lastCopies.get(log);
     const isCopied = last?.generation === generation && last.path.endsWith(suffix);
     if (isCopied && (await fs.stat(last.path)) !== undefined) return last.path;
-    // The copy is optional: the log is truncated only once other replicas have the records.
+    // The copy is optional: the bytes are discarded only once other replicas have the records.
     if (!space.hasSpace(bytes)) return undefined;
     try {
       await space.withReservation(bytes, async (onWritten) => {

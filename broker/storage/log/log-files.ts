@@ -4,7 +4,7 @@
  *
  * At most one load runs at a time, because loading trims files. A load that fails with an I/O error
  * is retried by the next caller, except that a failed sync is fatal (rule B5.2). A CORRUPT_LOG
- * failure is remembered until a truncation repairs the files.
+ * failure is remembered until a truncation or a repair changes the files.
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -110,6 +110,16 @@ export class LogFiles {
     this.#reader = undefined;
   }
 
+  /** Makes the next load start afresh, after a repair has changed the segments in `span`. */
+  async forget(span: { baseOffset: Offset; endOffset: Offset } | undefined): Promise<void> {
+    const { indexes, handles } = this.#context;
+    this.#segments?.saveActiveIndex();
+    if (span !== undefined) await indexes.remove(this.#log.key, span.baseOffset, span.endOffset);
+    await handles.invalidateFolders(new Set([this.#log.folder]));
+    await this.whenNotLoading(() => this.replace(undefined));
+    this.invalidateReader();
+  }
+
   /** A reader is tied to one segment set, and a reloaded log has a new one. */
   readerFor(segments: SegmentSet): LogReader {
     if (this.#reader?.segments !== segments) {
@@ -166,6 +176,7 @@ export class LogFiles {
     // belong to a running pass.
     const listed =
       this.#wasLoaded || checkpointEnd.offset === 0 ? undefined : await finishSwaps(context);
+    this.#wasLoaded = true;
     // Bytes past the checkpoint end were written by a process that died before acknowledging them.
     const removeTo = store.removableTo(key, logStartOffset, highWatermark);
     const files = await trimFiles(context, { removeTo, end: checkpointEnd }, listed);
@@ -177,7 +188,6 @@ export class LogFiles {
         await store.commit(new LogChanges().markActive(key));
       throw error;
     }
-    this.#wasLoaded = true;
     return this.#segments;
   }
 

@@ -13,6 +13,7 @@ import {
 } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
+import type { DamagedRange } from '../core/damaged-ranges.ts';
 import type { EpochHistory } from '../core/epoch-history.ts';
 import { indexIntervalBytes } from '../core/sparse-index.ts';
 import type { LogContext } from '../log-context.ts';
@@ -64,6 +65,7 @@ export interface EpochSource {
   readonly epochs: EpochHistory;
   readonly isTruncating: boolean;
   readonly generation: number;
+  readonly damagedRanges?: readonly DamagedRange[];
 }
 
 export class LogReader {
@@ -258,6 +260,10 @@ export class LogReader {
     const known = this.#positions.get(from);
     if (known !== undefined && known.segmentBase === segment.baseOffset) return known;
     const entry = await this.segments.entryFor(segment, from);
+    // A scan from the index entry could not get past damaged headers.
+    const damaged = this.#log.damagedRanges?.findLast(({ to }) => entry.offset <= to && to <= from);
+    if (damaged?.endPosition !== undefined && damaged.segment.baseOffset === segment.baseOffset)
+      return { offset: damaged.to, segmentBase: segment.baseOffset, position: damaged.endPosition };
     return {
       offset: offset(entry.offset),
       segmentBase: segment.baseOffset,
@@ -350,7 +356,7 @@ function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selecti
       position: start.position + at,
       reason,
     };
-  while (at < end) {
+  while (at < end && (from === undefined || nextOffset < request.upTo)) {
     const header = readBatchHeader(chunk, at, end);
     if (header.kind === 'torn') {
       if (from === undefined) return { kind: 'more', needed: at + header.bytesNeeded };

@@ -23,6 +23,7 @@ import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { isMarkerBatch } from '../../../proto/records/control-batch.ts';
 import type { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import type { DamagedRange } from '../core/damaged-ranges.ts';
 import {
   beginEpoch,
   type EpochHistory,
@@ -42,7 +43,12 @@ import type { LogConfig } from '../log-config.ts';
 import { type LogContext, logFolderPath } from '../log-context.ts';
 import type { LogDamage, LogMetadata, LogPosition } from '../log-metadata.ts';
 import { LogChanges } from '../log-store.ts';
-import { type LogBatch, type SealedSegment, sumBytes } from '../segment/segment.ts';
+import {
+  corruptionError,
+  type LogBatch,
+  type SealedSegment,
+  sumBytes,
+} from '../segment/segment.ts';
 import { type LogBounds, trimFiles } from '../segment/segment-files.ts';
 import {
   countBytesBetween,
@@ -91,6 +97,19 @@ export interface LogListener {
  */
 export type CheckpointMode = { readonly minUnflushedBytes: number } | 'unload';
 
+/** A repair's change to the files of a log. It does not move the log end. */
+export interface FileChange {
+  /** Asked once no other operation is running. */
+  isWanted(): boolean;
+  readonly apply: () => Promise<void>;
+  /** The offsets of the segments that change. */
+  readonly span?: { readonly baseOffset: Offset; readonly endOffset: Offset };
+  /** Starts a new active segment first. */
+  readonly seals?: boolean;
+  /** Set if the segments come from a replica that was compacted differently. */
+  readonly copied?: { readonly hasTransactions: boolean } | undefined;
+}
+
 interface QueuedDeletion {
   to: Offset;
   readonly done: Promise<Offset>;
@@ -100,6 +119,8 @@ export class PartitionLog {
   readonly key: TopicIdPartition;
   readonly folder: string;
   readonly transactions: LogTransactions;
+  /** The damage that could not be repaired, oldest first. Reads stop before it and resume after it. */
+  damagedRanges: readonly DamagedRange[] = [];
   readonly #context: LogContext;
   readonly #files: LogFiles;
   readonly #writer: LogWriter;
@@ -130,6 +151,7 @@ export class PartitionLog {
   /** The last queued operation, if it is a deletion that has not started. */
   #queuedDeletion: QueuedDeletion | undefined;
   #generation = 0;
+  #rewrites = 0;
   #isTruncating = false;
   /** A write failed, and memory does not match the files yet. Outlasts a failed truncation. */
   #needsRepair = false;
@@ -279,8 +301,9 @@ export class PartitionLog {
   }
 
   /** Durably records that the log is corrupt from offset `at` on. */
-  async markDamage(at: Offset): Promise<void> {
-    this.#metadata.damage = { at, logEndBefore: this.#logEndOffset };
+  async markDamage(at: Offset, isRepairable = false): Promise<void> {
+    const damage = { at, logEndBefore: this.#logEndOffset };
+    this.#metadata.damage = isRepairable ? { ...damage, isRepairable } : damage;
     await this.saveMetadata();
   }
 
@@ -418,6 +441,8 @@ export class PartitionLog {
   #loadProducers(): ProducerState | undefined {
     if (this.#isTruncating) return undefined;
     if (this.#producers !== undefined || this.#isReplayingProducers) return this.#producers;
+    // A replay would fail at the damage, and stop a replica that an election may be waiting for.
+    if (this.damage?.isRepairable === true) return undefined;
     const snapshot = this.#context.store.producersAt(this.key, this.#logEndOffset);
     if (snapshot?.endOffset === this.#logEndOffset || this.bytes === 0) {
       this.#setProducers(
@@ -523,10 +548,13 @@ export class PartitionLog {
 
   async #readFromDisk(request: ReadRequest): Promise<LogRead> {
     const { from } = request;
+    const damaged = this.damagedRanges.find((range) => from < range.to && range.from < range.to);
+    if (damaged !== undefined && damaged.from <= from) throw damagedRangeError(damaged);
+    const upTo = lower(request.upTo, damaged?.from ?? request.upTo);
     try {
       const reader = this.#files.readerFor(await this.#loadForRead());
       // Unwritten batches exist only in the tail cache.
-      return await reader.read({ ...request, upTo: lower(request.upTo, this.#writer.writtenEnd) });
+      return await reader.read({ ...request, upTo: lower(upTo, this.#writer.writtenEnd) });
     } catch (error) {
       // A concurrent deletion may have removed the file.
       throw from < this.logStartOffset ? outOfRange(from, this) : this.#toReadError(error);
@@ -562,6 +590,20 @@ export class PartitionLog {
     return this.#generation;
   }
 
+  /** Changes before and after stored batches are truncated, compacted or replaced. */
+  get rewrites(): number {
+    return this.#rewrites;
+  }
+
+  async #rewrite<Result>(rewrite: () => Promise<Result>): Promise<Result> {
+    this.#rewrites++;
+    try {
+      return await rewrite();
+    } finally {
+      this.#rewrites++;
+    }
+  }
+
   /**
    * Durably truncates the log, its epochs and its producer state to the batch boundary at or below
    * `to`, and returns the new log end offset (rule B2.6). Truncating below the high watermark
@@ -592,7 +634,7 @@ export class PartitionLog {
     return this.runOperation(async () => {
       this.#isTruncating = true;
       try {
-        return await truncate();
+        return await this.#rewrite(truncate);
       } finally {
         this.#isTruncating = this.#needsRepair;
       }
@@ -605,7 +647,9 @@ export class PartitionLog {
     const segments = await this.#files.loadForTruncation(target);
     await this.#writer.flushFiles();
     const isDamaged = this.damage !== undefined;
-    const end = await findPosition(handles, segments, target, isDamaged);
+    // Damage below the target is repaired first. Truncating there would discard intact batches.
+    const mustBeIntact = !isDamaged && store.repairsBatches();
+    const end = await findPosition(handles, segments, target, isDamaged, mustBeIntact);
     if (keepCopy) await this.#files.keepCopy(segments, end);
     else if (end.offset < this.#recoveredEnd && !isDamaged)
       await this.#context.tailQuarantine?.keep(this.key, this.folder, end);
@@ -696,6 +740,7 @@ export class PartitionLog {
   #resumeAt(end: Offset): void {
     this.#files.invalidateReader();
     this.#generation++;
+    this.damagedRanges = this.damagedRanges.filter(({ segment }) => segment.endOffset <= end);
     this.#needsRepair = false;
     this.#logEndOffset = end;
     this.#tail.truncateTo(end);
@@ -738,18 +783,74 @@ export class PartitionLog {
     if (code === 'CORRUPT_LOG') return this.#markActive();
     // Nothing is flushed after a fatal error, so resuming would count unflushed bytes as stored.
     if (code === 'STORAGE_ERROR') return;
-    await this.#writer.exclusive(async () => {
-      const segments = await this.segments();
-      await this.#writer.flushFiles();
-      // A journal block whose write failed may still be intact, and redoing it would overwrite
-      // newer batches. Everything is now flushed in place, so fence off all existing blocks.
-      this.#metadata.checkpointEnd = segments.end;
-      this.#metadata.journalFence = this.#context.journal.nextSequence;
-      await this.saveMetadata();
-      this.#setProducers(await this.#replayProducers(segments, end).catch(ignoreDamagedLog));
-      this.#resumeAt(end);
-      this.#isTruncating = false;
+    await this.#writer.exclusive(() => this.#resumeAfterFailure(end));
+  }
+
+  /** Requires exclusive access to the writer. */
+  async #resumeAfterFailure(end: Offset): Promise<void> {
+    const segments = await this.segments();
+    await this.#writer.flushFiles();
+    // A journal block whose write failed may still be intact, and redoing it would overwrite
+    // newer batches. Everything is now flushed in place, so fence off all existing blocks.
+    this.#metadata.checkpointEnd = segments.end;
+    this.#metadata.journalFence = this.#context.journal.nextSequence;
+    await this.saveMetadata();
+    this.#setProducers(await this.#replayProducers(segments, end).catch(ignoreDamagedLog));
+    this.#resumeAt(end);
+    this.#isTruncating = false;
+  }
+
+  // Repair of damaged batches
+
+  /**
+   * Flushes the log, changes its files and loads them again. A log that had failed because of the
+   * damage accepts appends again. Returns false if the change was not made.
+   */
+  changeFiles(change: FileChange): Promise<boolean> {
+    return this.runOperation(async () => {
+      await this.#writer.waitForWritten(this.#logEndOffset, 'give-up');
+      return this.#writer.exclusive(async () => {
+        // The journal may have fixed the positions of unwritten batches, and a replay would miss them.
+        const isBusy = this.#writer.writtenEnd < this.#logEndOffset;
+        if (isBusy && (change.seals === true || change.copied !== undefined)) return false;
+        if (!change.isWanted() || this.#context.fatalError() !== undefined) return false;
+        await this.#writer.flushFiles();
+        this.#metadata.checkpointEnd = this.#files.loaded?.end ?? this.checkpointEnd;
+        await this.#applyChange(change);
+        return true;
+      });
     });
+  }
+
+  async #applyChange({ apply, span, seals, copied }: FileChange): Promise<void> {
+    if (copied !== undefined) await this.#forgetDerivedState(copied.hasTransactions);
+    await (copied === undefined ? apply() : this.#rewrite(apply));
+    const end = this.checkpointEnd.offset;
+    if (seals === true)
+      this.#metadata.checkpointEnd = { offset: end, segmentBase: end, position: 0 };
+    this.#writer.detach();
+    this.damagedRanges = [];
+    await this.#files.forget(span);
+    const segments = await this.segments().catch(ignoreDamagedLog);
+    if (segments !== undefined) this.#updateSizeAndAge(segments);
+    await this.saveMetadata();
+    if (segments !== undefined && this.#needsRepair && end === this.#logEndOffset)
+      await this.#resumeAfterFailure(end);
+    this.markChanged();
+  }
+
+  /**
+   * Makes the next use replay the whole log. Batches from another replica may belong to aborted
+   * transactions that this one has compacted away and forgotten.
+   */
+  async #forgetDerivedState(hasTransactions: boolean): Promise<void> {
+    await this.#markActive();
+    this.#generation++;
+    this.#tail.dropBelow(this.#logEndOffset);
+    this.#metadata.hasTransactions ||= hasTransactions;
+    this.#setProducers(undefined);
+    const changes = new LogChanges().truncateProducers(this.key, 0);
+    await this.saveMetadata(changes.cleanerCheckpoint(this.key, undefined));
   }
 
   // Record deletion and retention
@@ -1127,7 +1228,7 @@ export class PartitionLog {
     swapFiles: () => Promise<void>,
   ): Promise<boolean> {
     const segments = await this.segments();
-    if (!(await segments.swap(old, compacted, swapFiles))) return false;
+    if (!(await this.#rewrite(() => segments.swap(old, compacted, swapFiles)))) return false;
     this.#metadata.bytes = segments.bytes;
     // Otherwise a reader could get a deleted record from the cache, then continue in files from
     // which its tombstone has been removed.
@@ -1169,6 +1270,11 @@ function outOfRange(from: Offset, { logStartOffset, logEndOffset }: PartitionLog
   return new HighwaterError('OFFSET_OUT_OF_RANGE', message, {
     details: { logStartOffset, logEndOffset },
   });
+}
+
+function damagedRangeError({ segment, position, from, to }: DamagedRange): HighwaterError {
+  const reason = `offsets ${from} to ${to - 1} are damaged, and no other replica has supplied them; the next intact record is at offset ${to}`;
+  return corruptionError(segment, position, reason);
 }
 
 function failureCode(error: unknown): LogFailure['code'] {

@@ -1,13 +1,15 @@
 /**
  * Recovers one log after a crash. Every batch above the checkpoint end is verified, and the log is
  * truncated at the first invalid one. If that is corruption rather than a torn write, the bytes are
- * copied first and the log is marked as damaged (rules B4.15, B5.5).
+ * copied first and the log is marked as damaged (rules B4.15, B5.5). From feature level 2, corruption
+ * that intact batches follow is left in place, to be repaired from other replicas (rule B5.13).
  *
  * The epoch history and producer state are rebuilt from the batches. Afterwards the files and
  * metadata are consistent and durable, and the active flag is cleared.
  */
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { type FileHandle, writeAll } from '../../../proto/runtime/file-system.ts';
 import { beginEpoch, type EpochHistory, epochAt } from '../core/epoch-history.ts';
 import type { ProducerSnapshot } from '../core/producer-state.ts';
@@ -16,7 +18,7 @@ import { replayProducers } from '../log/producer-replay.ts';
 import { defaultLogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
 import { logName } from '../log-key.ts';
-import { hasBytes, type LogMetadata, newLogMetadata } from '../log-metadata.ts';
+import { hasBytes, type LogMetadata, type LogPosition, newLogMetadata } from '../log-metadata.ts';
 import { LogChanges } from '../log-store.ts';
 import { bytesBelow, sumBytes } from '../segment/segment.ts';
 import {
@@ -28,6 +30,7 @@ import {
 } from '../segment/segment-files.ts';
 import { ignoreUnreadable, scanSegment } from '../segment/segment-scan.ts';
 import { SegmentSet, segmentContext } from '../segment/segment-set.ts';
+import { findValidBatch, zeroIfUnreadable } from '../segment/segment-survey.ts';
 import { finishSwaps } from '../segment/segment-swap.ts';
 import {
   classifyLogEnd,
@@ -78,6 +81,14 @@ export async function recoverLog(
   const isComplete = isReachable && !lostVerified;
   const isKnownGood = isComplete && !input.isJournalDamaged;
   const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
+  const mayRepair = isReachable && !input.isJournalDamaged && context.store.repairsBatches();
+  if (verdict === 'damaged' && mayRepair) {
+    const repairable = await scanPastDamage(context, { key, input, known, files }, tail);
+    // If the damage defeats even that, it is truncated after all.
+    const report =
+      repairable && (await commitRecovery(context, logFolder, repairable).catch(ignoreUnreadable));
+    if (report !== undefined) return report;
+  }
   const fallbackReason = isComplete
     ? input.isJournalDamaged
       ? 'the flush journal is damaged'
@@ -157,6 +168,77 @@ async function scan(
   return { start: from.checkpointEnd, end, epochs, bytesScanned, scanned, reason };
 }
 
+/**
+ * Continues a scan that ended at damage. Returns undefined unless the log still has its end and the
+ * epochs of the damaged offsets are known, without which other replicas' batches cannot be verified.
+ */
+async function scanPastDamage(
+  context: LogContext,
+  log: Pick<RecoveryOutcome, 'key' | 'known' | 'files'> & { readonly input: RecoveryInput },
+  first: TailScan,
+): Promise<RecoveryOutcome | undefined> {
+  const { known, files, input } = log;
+  if (known.damage !== undefined && known.damage.isRepairable !== true) return undefined;
+  for (let tail = first; ; ) {
+    const lastEpoch = tail.epochs.at(-1)?.epoch ?? -1;
+    const epochs = [...tail.epochs, ...known.epochs.filter(({ epoch }) => epoch > lastEpoch)];
+    const checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
+    if (checkpointEnd === undefined) return undefined;
+    const rest = await scan(context, { ...known, checkpointEnd, epochs }, files, known);
+    if (rest.end.offset === checkpointEnd.offset) return undefined;
+    const scanned = [...new Set([...tail.scanned, ...rest.scanned])];
+    tail = {
+      ...rest,
+      start: first.start,
+      scanned,
+      bytesScanned: tail.bytesScanned + rest.bytesScanned,
+    };
+    const isKnownGood = tail.end.offset >= (known.verifiedEnd ?? 0);
+    const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
+    if (verdict === 'damaged') continue;
+    const at = offset(Math.min(first.end.offset, known.damage?.at ?? Infinity));
+    const damage = { at, logEndBefore: tail.end.offset, isRepairable: true } as const;
+    const message =
+      'Recovery found corruption in a log; the affected records will be copied from another replica.';
+    context.logger.error('log-damaged', message, { ...log.key, at, reason: first.reason });
+    return { ...log, known: { ...known, damage }, tail, verdict, fallbackReason: undefined };
+  }
+}
+
+/** Finds the next valid batch that has a later offset than `end`, and the epoch that the history has for it. */
+async function findBatchAfter(
+  { handles }: LogContext,
+  files: readonly SegmentFile[],
+  end: LogPosition,
+  epochs: EpochHistory,
+): Promise<LogPosition | undefined> {
+  for (const [index, file] of files.entries()) {
+    if (file.baseOffset < end.segmentBase) continue;
+    const belongs = ({ baseOffset, lastOffset, leaderEpoch }: BatchHeader): boolean =>
+      baseOffset > end.offset &&
+      baseOffset >= file.baseOffset &&
+      lastOffset < (files[index + 1]?.baseOffset ?? end.offset + 2 ** 31) &&
+      epochAt(epochs, baseOffset) === leaderEpoch;
+    // A batch right at the end continues no offset, so its own is wrong.
+    const from = file.baseOffset === end.segmentBase ? end.position + 1 : 0;
+    const lease = await handles.lease(file.path, 'write');
+    const search = findValidBatch(zeroIfUnreadable(lease.handle), {
+      from,
+      to: file.bytes,
+      belongs,
+    });
+    const found = await search.finally(() => lease.release());
+    if (found === 'undecided') break;
+    if (found !== 'none')
+      return {
+        offset: found.header.baseOffset,
+        segmentBase: file.baseOffset,
+        position: found.position,
+      };
+  }
+  return undefined;
+}
+
 function addEpoch(epochs: EpochHistory, epoch: number, baseOffset: Offset): EpochHistory {
   const last = epochs.at(-1);
   const isKnown = last !== undefined && (last.epoch === epoch || last.startOffset < baseOffset);
@@ -201,10 +283,14 @@ async function commitRecovery(
   const keptPaths = verdict === 'damaged' ? await keepCopyFrom(logFolder, tail.end, kept) : [];
   if (verdict !== 'whole') warnOfTruncation(context, outcome, keptPaths);
   // Corruption below the scanned range is still on disk, and only its marker gets it truncated.
-  const hasEarlierDamage = known.damage !== undefined && known.damage.at < tail.start.offset;
-  const damage =
-    verdict === 'damaged' && !hasEarlierDamage
-      ? { at: tail.end.offset, logEndBefore: known.checkpointEnd.offset }
+  const earlier =
+    known.damage !== undefined && known.damage.at < tail.start.offset ? known.damage : undefined;
+  const damage: LogMetadata['damage'] =
+    verdict === 'damaged'
+      ? {
+          at: earlier?.at ?? tail.end.offset,
+          logEndBefore: earlier?.logEndBefore ?? known.checkpointEnd.offset,
+        }
       : known.damage;
   // Corrupt metadata is evidence of damage in itself, and a replacement would lack a journal fence.
   const isMetadataIntact = context.store.metadata(key) !== 'damaged';
@@ -274,6 +360,7 @@ async function rebuildState(
   }: Pick<RecoveryOutcome, 'key' | 'known' | 'tail' | 'files'>,
 ): Promise<ProducerSnapshot | undefined> {
   await context.indexes.remove(key, start.segmentBase);
+  if (known.damage?.isRepairable === true) return undefined;
   const segments = await SegmentSet.load(segmentContext(context, key), files, end);
   await segments.indexFrom(start);
   segments.saveActiveIndex();

@@ -8,15 +8,13 @@
  * costs a catch-up from another replica but loses no records.
  */
 
-import { limits } from '../../../proto/model/limits.ts';
-import { crcMatches, readBatchHeader } from '../../../proto/records/batch-header.ts';
-import { batchHeaderBytes, batchMagic, layout } from '../../../proto/records/batch-layout.ts';
-import type { FileHandle } from '../../../proto/runtime/file-system.ts';
+import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { EpochHistory } from '../core/epoch-history.ts';
 import type { LogContext } from '../log-context.ts';
 import type { LogMetadata, LogPosition } from '../log-metadata.ts';
 import type { SegmentFile } from '../segment/segment-files.ts';
-import { ignoreUnreadable, readFully, unreadableReason } from '../segment/segment-scan.ts';
+import { ignoreUnreadable, unreadableReason } from '../segment/segment-scan.ts';
+import { findValidBatch } from '../segment/segment-survey.ts';
 
 /** `whole`: nothing to truncate. `torn`: truncate. `damaged`: also keep a copy and report it. */
 export type TailVerdict = 'whole' | 'torn' | 'damaged';
@@ -78,7 +76,7 @@ function isShortOf(end: LogPosition, stored: RecoveryInput['storedTo']): boolean
 }
 
 /**
- * Searches for a valid batch after invalid bytes, byte by byte since a length may be corrupt.
+ * Searches for a valid batch after invalid bytes.
  *
  * Returns true when in doubt, as with an unreadable sector or record values that resemble batches.
  * A false positive only costs time, but a false negative silently drops acknowledged records.
@@ -91,8 +89,10 @@ export async function mayContainValidBatch(
   if (file.bytes <= search.from) return false;
   const lease = await context.handles.lease(file.path, 'write');
   try {
-    const range = { from: search.from, to: file.bytes, offsetAbove: search.above };
-    return await searchRange(lease.handle, range);
+    const { from, above } = search;
+    const belongs = ({ baseOffset }: BatchHeader): boolean =>
+      baseOffset >= above && baseOffset <= above + maxOffsetSpan;
+    return (await findValidBatch(lease.handle, { from, to: file.bytes, belongs })) !== 'none';
   } catch (error) {
     ignoreUnreadable(error);
     return true;
@@ -101,47 +101,5 @@ export async function mayContainValidBatch(
   }
 }
 
-/** A byte range, and the lowest base offset that a batch of this log could have in it. */
-interface SearchRange {
-  readonly from: number;
-  readonly to: number;
-  readonly offsetAbove: number;
-}
-
-const chunkBytes = 2 * limits.maxBatchBytes;
-
 /** No real batch lies this many offsets past the corruption. Filters out accidental matches. */
 const maxOffsetSpan = 2 ** 31;
-
-/**
- * Limits checksum work per chunk. Real batches do not overlap, so they total one chunk at most, but
- * fake headers inside a record value could claim hundreds of gigabytes.
- */
-const maxCheckedBytes = 8 * chunkBytes;
-
-/** True if the range holds a valid batch, or more candidates than can be checked. */
-async function searchRange(file: FileHandle, range: SearchRange): Promise<boolean> {
-  // Chunks overlap by the maximum batch size, so every batch lies entirely within one.
-  const step = chunkBytes - limits.maxBatchBytes;
-  for (let start = range.from; start < range.to; start += step) {
-    const chunk = Buffer.allocUnsafeSlow(Math.min(chunkBytes, range.to - start));
-    const count = await readFully(file, chunk, start);
-    if (searchChunk(chunk.subarray(0, count), Math.min(step, count), range.offsetAbove))
-      return true;
-  }
-  return false;
-}
-
-function searchChunk(chunk: Buffer, to: number, offsetAbove: number): boolean {
-  let checkedBytes = 0;
-  for (let at = 0; at < to && at + batchHeaderBytes <= chunk.length; at++) {
-    if (chunk[at + layout.magic] !== batchMagic) continue;
-    const header = readBatchHeader(chunk, at);
-    if (header.kind !== 'batch') continue;
-    if (header.baseOffset < offsetAbove) continue;
-    if (header.baseOffset > offsetAbove + maxOffsetSpan) continue;
-    checkedBytes += header.byteLength;
-    if (checkedBytes > maxCheckedBytes || crcMatches(chunk, header)) return true;
-  }
-  return false;
-}

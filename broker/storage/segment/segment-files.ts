@@ -7,6 +7,7 @@ import {
   FileSystemError,
   writeAll,
 } from '../../../proto/runtime/file-system.ts';
+import { diskBlockBytes } from '../core/damaged-ranges.ts';
 import { createDirectoryDurably } from '../flush/directory-sync.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandlePool } from './handle-pool.ts';
@@ -27,10 +28,11 @@ export interface SegmentFile {
 
 /**
  * Compaction output that replaces the segments from `baseOffset` to `endOffset`. A `.cleaned` file
- * is still being written. A `.swap` file is complete and supersedes those segments.
+ * is still being written, as is the `.copied` file of a repair. A `.swap` file is complete and
+ * supersedes those segments.
  */
 export interface SwapFile {
-  readonly kind: 'cleaned' | 'swap';
+  readonly kind: 'cleaned' | 'copied' | 'swap';
   readonly baseOffset: Offset;
   /** Exclusive. */
   readonly endOffset: Offset;
@@ -52,10 +54,10 @@ export function swapFileName({ kind, baseOffset, endOffset }: SwapFile): string 
 }
 
 export function parseSwapFileName(name: string): SwapFile | undefined {
-  const match = /^([0-9]{20})-([0-9]{20})\.(cleaned|swap)$/.exec(name);
+  const match = /^([0-9]{20})-([0-9]{20})\.(cleaned|copied|swap)$/.exec(name);
   const [base, end] = [Number(match?.[1]), Number(match?.[2])];
   if (match === null || !Number.isSafeInteger(base) || !Number.isSafeInteger(end)) return undefined;
-  const kind = match[3] === 'swap' ? 'swap' : 'cleaned';
+  const kind = match[3] as SwapFile['kind'];
   return { kind, baseOffset: offset(base), endOffset: offset(end) };
 }
 
@@ -199,8 +201,6 @@ export async function keepCopyFrom(
 }
 
 const copyChunkBytes = 1024 * 1024;
-/** The granularity at which a disk becomes unreadable. */
-const blockBytes = 4096;
 
 /** Copies a file from a byte position on and syncs the copy. Unreadable blocks become zeros. */
 export async function copySegmentFrom(
@@ -219,8 +219,8 @@ export async function copySegmentFrom(
       if (count !== undefined) {
         await writeAll(target, [chunk.subarray(0, count)], at - copy.from);
         at += count;
-      } else if (chunk.length > blockBytes) chunk = chunk.subarray(0, blockBytes);
-      else at += blockBytes;
+      } else if (chunk.length > diskBlockBytes) chunk = chunk.subarray(0, diskBlockBytes);
+      else at += diskBlockBytes;
     }
     await target.sync();
   } finally {

@@ -18,13 +18,15 @@ export type TimestampMatch = Pick<LogBatch, 'baseOffset' | 'maxTimestamp'>;
 
 /**
  * Finds the start of the batch that contains `target`, or the log end. If corrupt headers come
- * first, or with `stopAtUnreadable` an unreadable sector, returns the end of the valid batches.
+ * first, or with `stopAtUnreadable` an unreadable sector, returns the end of the valid batches,
+ * unless they `mustBeIntact`.
  */
 export async function findPosition(
   handles: HandlePool,
   segments: SegmentSet,
   target: Offset,
   stopAtUnreadable = false,
+  mustBeIntact = false,
 ): Promise<LogPosition> {
   const segment = segments.floor(target);
   invariant(segment !== undefined, `offset ${target} must not be below the oldest segment`);
@@ -40,6 +42,8 @@ export async function findPosition(
     found = { offset: header.baseOffset, segmentBase, position };
     return 'stop';
   });
+  if (mustBeIntact && found === undefined && (end.nextOffset ?? segmentBase) < target)
+    throw corruptionError(segment, end.position, end.reason ?? 'unexpected end of file');
   return (
     found ?? { offset: offset(end.nextOffset ?? segmentBase), segmentBase, position: end.position }
   );

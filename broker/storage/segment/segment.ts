@@ -187,7 +187,7 @@ export function bytesBelow(
 }
 
 export function corruptionError(
-  { path }: Segment,
+  { path }: Pick<Segment, 'path'>,
   position: number,
   reason: string,
 ): HighwaterError {

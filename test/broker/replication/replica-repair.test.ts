@@ -175,13 +175,15 @@ describe('a repaired replica that appears in the ELR', () => {
   });
 });
 
-describe('delayed repair of a shortened log', () => {
-  const elected = electedWith(3, [3]);
+describe('delayed repair of a shortened log at feature level 1', () => {
+  const atLevel1 = (image: typeof created): typeof created => ({ ...image, featureLevel: 1 });
+  const elected = atLevel1(electedWith(3, [3]));
+  const leaderless = atLevel1(opened);
 
   /** A replica that has stopped because an append found its segment file too short. */
   async function stopped() {
     const { world, manager } = await createManager({ reserveBytes: 0 });
-    await world.run(manager.start(created));
+    await world.run(manager.start(atLevel1(created)));
     const [driver] = manager.replicas();
     if (driver === undefined) throw new Error('expected an open replica');
     driver.log.append([batch({ baseOffset: 0 })]);
@@ -201,7 +203,7 @@ describe('delayed repair of a shortened log', () => {
 
   it('re-replicates the missing records once the partition has a leader again', async () => {
     const { world, manager, expectBack } = await stopped();
-    manager.apply(opened);
+    manager.apply(leaderless);
     await world.settle(10_000);
     manager.apply(elected);
     await expectBack();
@@ -210,7 +212,7 @@ describe('delayed repair of a shortened log', () => {
   it('re-replicates the missing records if the leader was lost during the corruption scan', async () => {
     const { world, manager, expectBack } = await stopped();
     world.disk.latency = ({ kind }) => {
-      if (kind === 'list') manager.apply(opened);
+      if (kind === 'list') manager.apply(leaderless);
       return 0;
     };
     await world.settle(10_000);

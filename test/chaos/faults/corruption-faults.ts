@@ -149,8 +149,8 @@ async function waitForRepair(path: string, isRepaired: () => boolean): Promise<v
 }
 
 /**
- * Returns a test of whether the node has reported the damage and dropped the later segments, to copy
- * them again. Between the two the cluster can look healthy for seconds, and corruption injected then
+ * Returns a test of whether the node has repaired the damage, or has reported it and dropped the later
+ * segments, to copy them again. Between those two the cluster can look healthy for seconds, and corruption injected then
  * could be truncated away without ever being reported. Damage that was discarded needs no report.
  */
 function watchRepair(logPath: string, path: string): () => boolean {
@@ -160,10 +160,12 @@ function watchRepair(logPath: string, path: string): () => boolean {
   const next = segmentsIn(dirname(path)).find((other) => other > path) ?? path;
   const createdMs = () => statSync(next, { throwIfNoEntry: false })?.birthtimeMs;
   const createdBeforeMs = createdMs();
-  return () =>
-    newLines().some((line) => reportsDamage(line, log))
-      ? createdMs() !== createdBeforeMs
-      : isDiscarded();
+  return () => {
+    const lines = newLines();
+    if (lines.some((line) => isEventOf(line, 'batches-repaired', log))) return true;
+    const isReported = lines.some((line) => reportsDamage(line, log));
+    return isReported ? createdMs() !== createdBeforeMs : isDiscarded();
+  };
 }
 
 /**
@@ -184,8 +186,12 @@ function watchDiscard(path: string): () => boolean {
 /** The scrubber names a log by its topic ID and partition, and recovery by its folder. */
 function reportsDamage(line: string, log: string): boolean {
   if (line.includes('"verdict":"damaged"')) return line.includes(`"log":"${log}"`);
+  return isEventOf(line, 'log-damaged', log);
+}
+
+function isEventOf(line: string, event: string, log: string): boolean {
   const partition = log.replace(/-(\d+)$/, '","partition":$1,');
-  return line.includes('"event":"log-damaged"') && line.includes(partition);
+  return line.includes(`"event":"${event}"`) && line.includes(partition);
 }
 
 /** Returns a function that reads the lines logged since this call. */

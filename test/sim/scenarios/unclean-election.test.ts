@@ -49,6 +49,8 @@ describe('unclean.recovery=longest', () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
       3_000,
+      // From level 2, the replica would be repaired in place.
+      { initialFeatureLevel: 1 },
     );
     const { time } = world;
     const producer = client.producer({ acks: 'all' });
@@ -162,6 +164,8 @@ describe('a corrupt replica that is the last one left', () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker'],
       3_000,
+      // From level 2, the replica would be repaired in place.
+      { initialFeatureLevel: 1 },
     );
     const { time } = world;
     const producer = client.producer({ acks: 'all' });

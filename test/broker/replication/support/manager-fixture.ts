@@ -49,6 +49,7 @@ export async function createManager(limits: Partial<LogLimits> = {}, world = new
     logs,
     logger: silentLogger,
     isLeaseHeld: () => true,
+    copyBatches: () => Promise.reject(new Error('no broker is reachable')),
     node,
   });
   return { world, manager, node, emitted, resigned, lease };

@@ -1,0 +1,246 @@
+/**
+ * Repairs the damaged batches of this broker's logs from other replicas, and gives those replicas
+ * copies of its own. It works on logs, so neither side needs an open replica or a leader.
+ *
+ * A log is tried again, less and less often, for as long as some of its damage remains.
+ */
+import type {
+  CopyBatchesRequest,
+  CopyBatchesResponse,
+} from '../../../proto/generated/highwater/peer/v1/repair.ts';
+import { isServing } from '../../../proto/metadata/eligibility.ts';
+import type { MetadataImage } from '../../../proto/metadata/image.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeId, TopicIdPartition } from '../../../proto/model/ids.ts';
+import { type BrokerEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import { Backoff } from '../../../proto/runtime/backoff.ts';
+import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
+import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import type { LogFields, Logger } from '../../../proto/runtime/logger.ts';
+import type { DamagedRange } from '../../storage/core/damaged-ranges.ts';
+import { epochAt } from '../../storage/core/epoch-history.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import type { LogDirectory } from '../../storage/log-directory.ts';
+import type { Obstacle, UnrepairedRange } from '../core/batch-repair.ts';
+import { isCompacted, maxCopyBytes, RepairAttempt, type RepairPeers } from './repair-attempt.ts';
+
+export interface BatchRepairsOptions {
+  readonly nodeId: NodeId;
+  readonly brokerEpoch: BrokerEpoch;
+  readonly logs: LogDirectory;
+  readonly logger: Logger;
+  /** Makes one call to another broker. */
+  copyBatches(node: NodeId, request: CopyBatchesRequest): Promise<CopyBatchesResponse>;
+}
+
+/** The broker's replicas. */
+interface RepairHost {
+  readonly clock: Clock;
+  /** Undefined once the broker is stopping. */
+  image(): MetadataImage | undefined;
+  whileClosed(log: PartitionLog, task: () => Promise<boolean>): Promise<boolean>;
+  /** Called with the ranges that an attempt has left. */
+  onAttempt(log: PartitionLog, unrepaired: readonly UnrepairedRange[]): void;
+  onReadError(log: PartitionLog, error: unknown): void;
+}
+
+interface Job {
+  /** The offsets to examine. */
+  suspected: Pick<DamagedRange, 'from' | 'to'>[];
+  unrepaired: readonly UnrepairedRange[];
+  readonly backoff: Backoff;
+  /** Undefined during an attempt. */
+  timer: Timer | undefined;
+}
+
+const retryBackoff = { minMs: 500, maxMs: 300_000 };
+/** Each attempt holds up to a few tens of megabytes. */
+const maxConcurrentAttempts = 4;
+/** Attempts that follow each other without a pause. A disk that damages every write needs a limit. */
+const maxRounds = 8;
+
+export class BatchRepairs {
+  /** The batches copied since start-up, for metrics. */
+  repairedBatches = 0;
+  readonly #options: BatchRepairsOptions;
+  readonly #host: RepairHost;
+  readonly #jobs = new Map<PartitionLog, Job>();
+  readonly #attempts = new Semaphore(maxConcurrentAttempts);
+
+  constructor(options: BatchRepairsOptions, host: RepairHost) {
+    this.#options = options;
+    this.#host = host;
+  }
+
+  /** The ranges that the latest attempts could not repair. */
+  unrepaired(): (UnrepairedRange & TopicIdPartition)[] {
+    return [...this.#jobs].flatMap(([log, { unrepaired }]) =>
+      unrepaired
+        .filter(({ to }) => to > log.logStartOffset && !log.isClosed)
+        .map((range) => ({ ...range, ...log.key })),
+    );
+  }
+
+  /** Starts to repair the segments that overlap [from, to). */
+  request(log: PartitionLog, from: Offset, to: Offset): void {
+    const known = this.#jobs.get(log);
+    const job = known ?? {
+      suspected: [],
+      unrepaired: [],
+      backoff: new Backoff(retryBackoff),
+      timer: undefined,
+    };
+    this.#jobs.set(log, job);
+    if (!job.suspected.some((span) => span.from <= from && to <= span.to))
+      job.suspected = [...job.suspected, { from, to }];
+    if (known === undefined || job.timer !== undefined) this.#schedule(log, job, 0);
+  }
+
+  /** Shortens the wait before the next attempt, because a broker or a leader may have appeared. */
+  retrySoon(only?: PartitionLog): void {
+    for (const log of only === undefined ? this.#jobs.keys() : [only]) {
+      const job = this.#jobs.get(log);
+      job?.backoff.reset();
+      if (job?.timer !== undefined) this.#schedule(log, job, job.backoff.nextDelayMs());
+    }
+  }
+
+  stop(): void {
+    for (const { timer } of this.#jobs.values()) timer?.cancel();
+    this.#jobs.clear();
+  }
+
+  /** Responds to another replica. */
+  async serve(request: CopyBatchesRequest): Promise<CopyBatchesResponse> {
+    const log = this.#host.image() && this.#options.logs.get(request);
+    const batches = Buffer.alloc(0);
+    if (log === undefined)
+      return {
+        status: 'unspecified',
+        batches,
+        highWatermark: offset(0),
+        isCompacted: false,
+        version: '',
+      };
+    const { highWatermark, rewrites, damage } = log;
+    const version = damage === undefined ? `${this.#options.brokerEpoch}/${rewrites}` : '';
+    const response = { batches, highWatermark, isCompacted: isCompacted(log), version };
+    const isInLog = request.offset >= log.logStartOffset && request.offset < log.logEndOffset;
+    if (!isInLog || epochAt(log.epochs, request.offset) !== request.leaderEpoch)
+      return { ...response, status: 'absent' };
+    const intact = await this.#readIntact(log, request);
+    if (log.rewrites !== rewrites) return { ...response, status: 'unspecified' };
+    return typeof intact === 'object'
+      ? { ...response, status: 'intact', batches: intact }
+      : { ...response, status: 'damaged', nextIntactOffset: intact };
+  }
+
+  async #readIntact(
+    log: PartitionLog,
+    request: CopyBatchesRequest,
+  ): Promise<Buffer | Offset | undefined> {
+    const [from, maxBytes] = [request.offset, Math.min(request.maxBytes, maxCopyBytes)];
+    try {
+      const read = await log.read({ from, maxBytes, upTo: log.logEndOffset });
+      if (read.bytes > 0) return Buffer.concat(read.buffers);
+    } catch (error) {
+      this.#host.onReadError(log, error);
+    }
+    return this.#options.logs.repair(log, (files) => files.readIntact(from, maxBytes));
+  }
+
+  #schedule(log: PartitionLog, job: Job, delayMs: number): void {
+    job.timer?.cancel();
+    job.timer = this.#host.clock.after(delayMs, () => {
+      job.timer = undefined;
+      void this.#attempts.run(() => this.#run(log, job));
+    });
+  }
+
+  async #run(log: PartitionLog, job: Job): Promise<void> {
+    const { suspected } = job;
+    const unrepaired = await this.#attempt(log, suspected).catch((error: unknown) => {
+      const message = 'Cannot repair a log, because of a full disk or an I/O error; will retry.';
+      const fields = { ...this.#fields(log), error: HighwaterError.from(error).message };
+      if (!log.isClosed) this.#options.logger.warn('log-repair-failed', message, fields);
+      return undefined;
+    });
+    if (log.isClosed || this.#host.image() === undefined) return void this.#jobs.delete(log);
+    if (unrepaired !== undefined) {
+      this.#report(log, unrepaired, job.unrepaired);
+      log.damagedRanges = job.unrepaired = unrepaired;
+      // More damage may have been reported meanwhile.
+      if (job.suspected === suspected) {
+        this.#host.onAttempt(log, unrepaired);
+        if (unrepaired.length === 0) return void this.#jobs.delete(log);
+      }
+    }
+    this.#schedule(log, job, job.suspected === suspected ? job.backoff.nextDelayMs() : 0);
+  }
+
+  async #attempt(
+    log: PartitionLog,
+    suspected: Job['suspected'],
+  ): Promise<UnrepairedRange[] | undefined> {
+    for (let round = 0; round < maxRounds; round++) {
+      const peers = this.#peersOf(log);
+      if (peers === undefined) break;
+      const run = this.#options.logs.repair(log, (files) =>
+        new RepairAttempt(files, peers).run(suspected),
+      );
+      const result = await run;
+      if (result !== 'changed') return result;
+    }
+    return undefined;
+  }
+
+  #peersOf(log: PartitionLog): RepairPeers | undefined {
+    const { nodeId, logger } = this.#options;
+    const image = this.#host.image();
+    const partition = image?.topics.get(log.key.topicId)?.partitions.get(log.key.partition);
+    if (image === undefined || partition === undefined) return undefined;
+    const others = partition.replicas.filter((node) => node !== nodeId);
+    return {
+      nodes: others.toSorted((a, b) => Number(isServing(image, b)) - Number(isServing(image, a))),
+      leader: partition.leader,
+      copy: (node, request) =>
+        this.#options.copyBatches(node, { ...log.key, ...request }).catch(() => undefined),
+      isTrusted: (node) => partition.isr.includes(node) || partition.elr.includes(node),
+      whileClosed: (task) => this.#host.whileClosed(log, task),
+      onRepaired: (repair) => {
+        this.repairedBatches += repair.batches;
+        const message = 'Repaired damaged batches with the copies of another replica.';
+        logger.info('batches-repaired', message, { ...this.#fields(log), ...repair });
+      },
+    };
+  }
+
+  /** Logs each range once, and again if the reason for it changes. */
+  #report(
+    log: PartitionLog,
+    ranges: readonly UnrepairedRange[],
+    known: readonly UnrepairedRange[],
+  ): void {
+    for (const { from, to, obstacle } of ranges) {
+      if (known.some((range) => range.from === from && range.obstacle === obstacle)) continue;
+      if (to <= log.logStartOffset) continue;
+      const message = `Cannot repair offsets ${from} to ${Math.max(from, to - 1)} of a log: ${obstacleMessages[obstacle]}`;
+      const fields = { ...this.#fields(log), from, to, reason: obstacle };
+      if (obstacle === 'lost') this.#options.logger.error('records-lost', message, fields);
+      else this.#options.logger.warn('log-repair-waiting', message, fields);
+    }
+  }
+
+  #fields({ key }: PartitionLog): LogFields {
+    return { topic: this.#host.image()?.topics.get(key.topicId)?.name, ...key };
+  }
+}
+
+const obstacleMessages: Readonly<Record<Obstacle, string>> = {
+  'not-on-leader': 'the leader does not have them, so this replica will discard them.',
+  uncommitted: 'no other replica has supplied them, and they may never have been committed.',
+  unusable:
+    'the other copies differ, and no in-sync replica has supplied a replacement for the whole part.',
+  unreachable: 'a replica that may have them does not respond. Bring its broker back.',
+  lost: 'no replica has an intact copy. Reading them fails; the other records are still served. See "Handle corruption" in docs/operations/replace-a-disk.md.',
+};

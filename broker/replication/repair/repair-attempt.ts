@@ -1,0 +1,278 @@
+/**
+ * One attempt to repair a log: finds its damaged ranges, asks the other replicas for them, and writes
+ * what `core/batch-repair.ts` allows. The replica keeps serving and appending meanwhile.
+ */
+import type { CopyBatchesResponse } from '../../../proto/generated/highwater/peer/v1/repair.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
+import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import { isTransactional } from '../../../proto/records/control-batch.ts';
+import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import type { DamagedRange, ExpectedSegment } from '../../storage/core/damaged-ranges.ts';
+import { epochAt } from '../../storage/core/epoch-history.ts';
+import type { LogRepair } from '../../storage/log/log-repair.ts';
+import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import {
+  type Copy,
+  findObstacle,
+  hasAllRecords,
+  maySplice,
+  type Reply,
+  trimCopy,
+  type UnrepairedRange,
+  verifyCopy,
+} from '../core/batch-repair.ts';
+
+/** The other replicas of a partition, and the effects of a repair outside storage. */
+export interface RepairPeers {
+  /** Those most likely to respond come first. */
+  readonly nodes: readonly NodeId[];
+  readonly leader: NodeId | undefined;
+  /** Resolves to undefined if the replica does not respond. */
+  copy(
+    node: NodeId,
+    request: { offset: Offset; leaderEpoch: LeaderEpoch; maxBytes: number },
+  ): Promise<CopyBatchesResponse | undefined>;
+  /** Whether the replica is known to hold the committed history. */
+  isTrusted(node: NodeId): boolean;
+  /** Runs `task` while the local replica is closed. */
+  whileClosed(task: () => Promise<boolean>): Promise<boolean>;
+  onRepaired(repair: FinishedRepair): void;
+}
+
+export interface FinishedRepair {
+  readonly method: 'splice' | 'replacement';
+  readonly source: NodeId;
+  readonly from: Offset;
+  readonly to: Offset;
+  readonly batches: number;
+}
+
+type Span = Pick<DamagedRange, 'from' | 'to'>;
+type CopyReply = Reply & { readonly nextIntactOffset?: Offset | undefined };
+type ReceivedCopy = Copy & Pick<CopyBatchesResponse, 'isCompacted' | 'version'>;
+
+export const maxCopyBytes = 2 * 1024 * 1024;
+
+export class RepairAttempt {
+  readonly #files: LogRepair;
+  readonly #log: PartitionLog;
+  readonly #peers: RepairPeers;
+  /** Asking these again would only cost another timeout. */
+  readonly #silent = new Set<NodeId>();
+  #isCompacted: boolean;
+  /** See `SpliceEvidence`. Unknown unless the log was surveyed to its end. */
+  #completeFrom = Infinity;
+  #hasChangedFiles = false;
+
+  constructor(files: LogRepair, peers: RepairPeers) {
+    this.#files = files;
+    this.#log = files.log;
+    this.#peers = peers;
+    this.#isCompacted = isCompacted(files.log);
+  }
+
+  /**
+   * Repairs the segments that overlap `suspected` and the active one, without which the log cannot be
+   * loaded, and returns the ranges that remain, oldest first.
+   * After `changed`, only another attempt can tell what remains.
+   */
+  async run(suspected: readonly Span[]): Promise<UnrepairedRange[] | 'changed'> {
+    const unrepaired: UnrepairedRange[] = [];
+    const wasCompacted = this.#isCompacted;
+    // Newest first, because a damaged range hides whether compaction has dropped records there.
+    for (const range of (await this.#survey(suspected)).toReversed()) {
+      const rest = await this.#splice(range);
+      if (rest === undefined) continue;
+      unrepaired.unshift(rest);
+      this.#completeFrom = Math.max(this.#completeFrom, rest.to);
+    }
+    if (this.#isCompacted && !wasCompacted) return this.run(suspected);
+    if (unrepaired.length === 0 && this.#log.isTruncating) await this.#files.reload();
+    for (const range of unrepaired.toReversed()) {
+      if (this.#hasChangedFiles) break;
+      if (range.obstacle === 'unusable') await this.#replace(range.segment);
+      if (range.obstacle === 'lost') await this.#spliceEnd(range);
+    }
+    // Waits for a truncation in progress, whose half-removed files look damaged.
+    const isCurrent = await this.#log.runOperation(() => Promise.resolve(this.#files.isCurrent));
+    return this.#hasChangedFiles || !isCurrent ? 'changed' : unrepaired;
+  }
+
+  async #survey(suspected: readonly Span[]): Promise<DamagedRange[]> {
+    const ranges: DamagedRange[] = [];
+    let completeFrom = this.#log.cleanedTo;
+    for (const segment of this.#files.segments) {
+      const { baseOffset, endOffset } = segment;
+      const isSuspected = suspected.some(({ from, to }) => from < endOffset && baseOffset < to);
+      const isNeeded = isSuspected || segment.isActive || (this.#isCompacted && ranges.length > 0);
+      if (!isNeeded || !this.#files.isCurrent) continue;
+      // The cleaner's checkpoint covers neither an interrupted pass nor what the leader had compacted.
+      const found = await this.#files.survey(segment, (header) => {
+        if (!hasAllRecords(header)) completeFrom = Math.max(completeFrom, header.lastOffset + 1);
+      });
+      ranges.push(...found);
+    }
+    if (this.#isCompacted) this.#completeFrom = completeFrom;
+    return ranges;
+  }
+
+  /** Fills a range from its start, each piece from any replica. Returns what is left of it. */
+  async #splice(whole: DamagedRange): Promise<UnrepairedRange | undefined> {
+    let range = whole;
+    if (range.segment.endOffset <= this.#log.logStartOffset && !range.segment.isActive)
+      return { ...range, obstacle: 'not-on-leader' };
+    // No replica need have the offsets below the log start, so a splice cannot rely on them.
+    if (range.from === range.to || range.from < this.#log.logStartOffset)
+      return { ...range, obstacle: 'unusable' };
+    while (range.from < range.to) {
+      const replies = new Map<NodeId, CopyReply>();
+      const copy = await this.#splicePiece(range, replies);
+      if (copy === undefined) {
+        const local = { highWatermark: this.#log.highWatermark, leader: this.#peers.leader };
+        return { ...range, obstacle: findObstacle(range.from, local, replies) };
+      }
+      range = { ...range, from: copy.to, position: range.position + copy.bytes.length };
+    }
+    return undefined;
+  }
+
+  async #splicePiece(
+    range: DamagedRange,
+    replies: Map<NodeId, CopyReply>,
+  ): Promise<Copy | undefined> {
+    const maxBytes = Math.min(
+      maxCopyBytes,
+      Math.max(1, (range.endPosition ?? Infinity) - range.position),
+    );
+    for (const source of this.#peers.nodes) {
+      const copy = await this.#fetch(source, range, maxBytes, replies);
+      if (copy !== undefined && (await this.#trySplice(source, range, copy))) return copy;
+    }
+    return undefined;
+  }
+
+  /** Fills the end of a range whose start is lost, backwards from the next intact batch. */
+  async #spliceEnd(range: DamagedRange): Promise<void> {
+    for (let { from } = range; from < range.to; ) {
+      let next = range.to;
+      for (const source of this.#peers.nodes) {
+        const replies = new Map<NodeId, CopyReply>();
+        const copy = await this.#fetch(source, { ...range, from }, maxCopyBytes, replies);
+        if (copy?.to === range.to) {
+          const { length } = copy.bytes;
+          const position = (range.endPosition ?? range.segment.bytes + length) - length;
+          const end = { ...range, from, position };
+          if (position >= range.position && (await this.#trySplice(source, end, copy))) return;
+        }
+        const resumeAt = copy?.to ?? replies.get(source)?.nextIntactOffset ?? from;
+        if (from < resumeAt && resumeAt < next) next = resumeAt;
+      }
+      from = next;
+    }
+  }
+
+  async #trySplice(source: NodeId, range: DamagedRange, copy: ReceivedCopy): Promise<boolean> {
+    this.#isCompacted ||= copy.isCompacted;
+    const evidence = {
+      damagedBytes: await this.#files.readBytes(range, copy.bytes.length),
+      isCompacted: this.#isCompacted,
+      completeFrom: this.#completeFrom,
+      hasOtherNeighbour: await this.#hasOtherNeighbour(source, range),
+    };
+    if (!maySplice(range, copy, evidence)) return false;
+    // A bad sector can refuse the write. The segment is then replaced by a new file.
+    if (!(await this.#files.splice(range, copy.bytes).catch(ignoreBadSector))) return false;
+    const { from, to, headers } = copy;
+    this.#hasChangedFiles = true;
+    if (!headers.every(hasAllRecords)) this.#completeFrom = Math.max(this.#completeFrom, to);
+    this.#peers.onRepaired({ method: 'splice', source, from, to, batches: headers.length });
+    return true;
+  }
+
+  async #hasOtherNeighbour(source: NodeId, { neighbours }: DamagedRange): Promise<boolean> {
+    for (const { baseOffset, crc } of neighbours) {
+      const copy = await this.#fetch(source, { from: baseOffset, to: offset(baseOffset + 1) }, 1);
+      if (copy !== undefined && copy.headers[0]?.crc !== crc) return true;
+    }
+    return false;
+  }
+
+  /** Replaces the segment or, in a compacted log, all segments up to the last that lacks a record. */
+  async #replace(damaged: ExpectedSegment): Promise<void> {
+    const end = Math.max(damaged.endOffset, this.#completeFrom);
+    const segments = this.#isCompacted
+      ? this.#files.segments.filter(
+          ({ baseOffset, endOffset }) => baseOffset < Math.min(end, endOffset),
+        )
+      : [damaged];
+    const [first = damaged, last = damaged] = [segments[0], segments.at(-1)];
+    const span = { from: first.baseOffset, to: last.endOffset };
+    for (const source of this.#peers.nodes) {
+      if (this.#isCompacted && !this.#peers.isTrusted(source)) continue;
+      const from = offset(Math.max(span.from, this.#log.logStartOffset));
+      const head = await this.#fetch(source, { ...span, from }, maxCopyBytes);
+      if (head === undefined || (head.isCompacted && !this.#isCompacted)) continue;
+      this.#hasChangedFiles = await (last.isActive
+        ? this.#files.seal()
+        : this.#copyAll(source, span, head));
+      if (this.#hasChangedFiles) return;
+    }
+  }
+
+  async #copyAll(source: NodeId, { from: base, to }: Span, head: ReceivedCopy): Promise<boolean> {
+    // If the first file is missing, its first batch may have begun below the log start.
+    const isFirstMissing = base === this.#log.logStartOffset && head.headers[0]?.recordCount !== 0;
+    const from = isFirstMissing && head.from < base ? head.from : base;
+    let [end, batches, hasTransactions] = [from, 0, false];
+    const next = async (): Promise<Buffer[] | undefined> => {
+      if (end >= to) return [];
+      const copy =
+        batches === 0 ? head : await this.#fetch(source, { from: end, to }, maxCopyBytes);
+      // A pass in between could drop the tombstone of a value that has already been copied.
+      const isSameLog = copy?.version === head.version && head.version !== '';
+      if (copy === undefined || (this.#isCompacted && !isSameLog)) return undefined;
+      const parts = trimCopy(copy, end, to);
+      [end, batches] = [copy.to, batches + copy.headers.length];
+      hasTransactions ||= copy.headers.some(isTransactional);
+      return parts;
+    };
+    const isReplaced = await this.#files.replace(
+      { baseOffset: from, endOffset: to },
+      next,
+      (swap) =>
+        this.#isCompacted
+          ? this.#peers.whileClosed(() => swap({ hasTransactions }))
+          : swap(undefined),
+    );
+    if (isReplaced) this.#peers.onRepaired({ method: 'replacement', source, from, to, batches });
+    return isReplaced;
+  }
+
+  async #fetch(
+    source: NodeId,
+    span: Span,
+    maxBytes: number,
+    replies?: Map<NodeId, CopyReply>,
+  ): Promise<ReceivedCopy | undefined> {
+    replies?.set(source, { status: 'unspecified', highWatermark: 0 });
+    const leaderEpoch = epochAt(this.#log.epochs, span.from);
+    if (leaderEpoch === undefined || this.#silent.has(source) || !this.#files.isCurrent)
+      return undefined;
+    const response = await this.#peers.copy(source, { offset: span.from, leaderEpoch, maxBytes });
+    if (response === undefined) return void this.#silent.add(source);
+    replies?.set(source, response);
+    const copy = verifyCopy(response.batches, span, this.#log.epochs);
+    return copy && { ...copy, isCompacted: response.isCompacted, version: response.version };
+  }
+}
+
+/** Whether the log may differ from other replicas of the same history. */
+export function isCompacted(log: PartitionLog): boolean {
+  return log.config.compaction !== undefined || log.cleanedTo > 0;
+}
+
+function ignoreBadSector(error: unknown): false {
+  if (error instanceof FileSystemError && error.errno === 'EIO' && error.operation === 'write')
+    return false;
+  throw error;
+}

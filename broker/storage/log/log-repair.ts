@@ -1,0 +1,249 @@
+/**
+ * The file operations with which a log's damaged batches are found, read around and repaired.
+ *
+ * A crash at any step leaves no less intact data than before (rule B5.13). A splice overwrites only
+ * damaged bytes, and a replacement is flushed to a file of its own before it is swapped in.
+ */
+import type { Offset } from '../../../proto/model/offset.ts';
+import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { type FileHandle, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
+import {
+  type BatchRun,
+  type DamagedRange,
+  damagedRanges,
+  type ExpectedSegment,
+  intactRuns,
+} from '../core/damaged-ranges.ts';
+import type { LogContext } from '../log-context.ts';
+import {
+  listSegmentFiles,
+  type SwapFile,
+  segmentFileName,
+  swapFileName,
+} from '../segment/segment-files.ts';
+import { checkEpoch, readFully } from '../segment/segment-scan.ts';
+import { type FoundBatch, findRuns, zeroIfUnreadable } from '../segment/segment-survey.ts';
+import { swapIn } from '../segment/segment-swap.ts';
+import { ignoreDamagedLog } from './log-files.ts';
+import type { FileChange, PartitionLog } from './partition-log.ts';
+
+/** One view of a log's files. Its changes are refused once the log has been truncated or compacted. */
+export class LogRepair {
+  readonly log: PartitionLog;
+  /** Oldest first, including a first or last segment whose file is missing. */
+  readonly segments: readonly ExpectedSegment[];
+  readonly #context: LogContext;
+  readonly #rewrites: number;
+
+  private constructor(
+    context: LogContext,
+    log: PartitionLog,
+    segments: readonly ExpectedSegment[],
+  ) {
+    this.#context = context;
+    this.log = log;
+    this.segments = segments;
+    this.#rewrites = log.rewrites;
+  }
+
+  static async open(context: LogContext, log: PartitionLog): Promise<LogRepair> {
+    // The first load deletes unfinished replacements, so it must not come later.
+    await log.segments().catch(ignoreDamagedLog);
+    await log.flush();
+    return log.runOperation(
+      async () => new LogRepair(context, log, await listExpected(context, log)),
+    );
+  }
+
+  /** False if the log has changed in a way that makes this view useless. */
+  get isCurrent(): boolean {
+    return !this.log.isClosed && this.log.rewrites === this.#rewrites;
+  }
+
+  /** Returns the segment's damaged ranges, and visits its valid batches. */
+  async survey(
+    segment: ExpectedSegment,
+    visit: (header: BatchHeader) => void,
+  ): Promise<DamagedRange[]> {
+    return damagedRanges(segment, await this.#findIntact(segment, ({ header }) => visit(header)));
+  }
+
+  /**
+   * Reads from the batch that contains `from`, even if damage before it defeats an ordinary read. If that
+   * batch is damaged, returns the offset at which the damage or its segment ends.
+   */
+  async readIntact(from: Offset, maxBytes: number): Promise<Buffer | Offset | undefined> {
+    const segment = this.segments.find(({ endOffset }) => from < endOffset);
+    if (segment === undefined) return undefined;
+    const candidates: FoundBatch[] = [];
+    const runs = await this.#findIntact(segment, (batch) => {
+      if (batch.header.baseOffset <= from && from <= batch.header.lastOffset)
+        candidates.push(batch);
+    });
+    for (const { position, header } of candidates) {
+      const run = runs.find((each) => each.position <= position && position < each.endPosition);
+      if (run === undefined) continue;
+      const bytes = Math.min(run.endPosition - position, Math.max(maxBytes, header.byteLength));
+      return this.readBytes({ segment, position }, bytes);
+    }
+    return runs.find(({ first }) => first.baseOffset > from)?.first.baseOffset ?? segment.endOffset;
+  }
+
+  /** Reads bytes as they are, up to the end of the file. */
+  async readBytes(
+    { segment, position }: Pick<DamagedRange, 'segment' | 'position'>,
+    bytes: number,
+  ): Promise<Buffer> {
+    const buffer = Buffer.alloc(bytes);
+    const count = await this.#read(segment, (file) =>
+      readFully(zeroIfUnreadable(file), buffer, position),
+    );
+    return buffer.subarray(0, count ?? 0);
+  }
+
+  /** Durably writes batches over the start of a range. Returns false if the log has changed. */
+  splice({ segment, position }: DamagedRange, batches: Buffer): Promise<boolean> {
+    const { fs, space } = this.#context;
+    return this.#change(segment, async () => {
+      const growth = position + batches.length - ((await fs.stat(segment.path))?.bytes ?? 0);
+      if (growth > 0 && !space.mayUseReserve(growth)) throw noSpace(segment.path);
+      space.use(Math.max(0, growth));
+      await this.#write(segment.path, (file) => writeAll(file, [batches], position));
+    });
+  }
+
+  /** Has a log that failed try its files again. */
+  reload(): Promise<boolean> {
+    return this.log.changeFiles({ isWanted: () => this.isCurrent, apply: () => Promise.resolve() });
+  }
+
+  /** Seals the active segment, so that it can be replaced while appends continue. */
+  seal(): Promise<boolean> {
+    const { log } = this;
+    return log.changeFiles({
+      isWanted: () => this.isCurrent,
+      seals: true,
+      apply: () => this.#write(segmentPath(log, log.checkpointEnd.offset), () => Promise.resolve()),
+    });
+  }
+
+  /**
+   * Writes a replacement for the sealed segments that span these offsets, and calls `install` once it
+   * is durable. `next` returns its batches piece by piece, then an empty list, or undefined to give up.
+   */
+  async replace(
+    span: Omit<SwapFile, 'kind'>,
+    next: () => Promise<readonly Buffer[] | undefined>,
+    install: (swap: (copied: FileChange['copied']) => Promise<boolean>) => Promise<boolean>,
+  ): Promise<boolean> {
+    const { fs, handles, space, onFatal } = this.#context;
+    const { folder } = this.log;
+    const file: SwapFile = { ...span, kind: 'copied' };
+    const path = `${folder}/${swapFileName(file)}`;
+    const apply = (): Promise<void> =>
+      swapIn({ fs, handles, folder }, file, Infinity).catch((error: unknown) => {
+        onFatal(error);
+        throw error;
+      });
+    try {
+      await this.#write(path, (output) => output.truncate(0));
+      for (let position = 0; ; ) {
+        const parts = await next();
+        if (parts === undefined || !this.isCurrent) return false;
+        if (parts.length === 0) break;
+        const bytes = Buffer.concat(parts);
+        if (!space.hasSpace(bytes.length)) throw noSpace(path);
+        space.use(bytes.length);
+        await this.#write(path, (output) => writeAll(output, [bytes], position));
+        position += bytes.length;
+      }
+      return await install((copied) => this.#change(span, apply, copied));
+    } finally {
+      await fs.remove(path).catch(() => undefined);
+    }
+  }
+
+  #change(
+    span: Omit<SwapFile, 'kind'>,
+    apply: () => Promise<void>,
+    copied?: FileChange['copied'],
+  ): Promise<boolean> {
+    // A deleted segment must not come back.
+    const isWanted = (): boolean => this.isCurrent && span.endOffset > this.log.logStartOffset;
+    return this.log.changeFiles({ isWanted, apply, span, copied });
+  }
+
+  /** Changes a file, which may have to be created, and makes it durable. */
+  async #write(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
+    const { fs, folders, watchdog, onFatal } = this.#context;
+    if ((await fs.stat(this.log.folder)) === undefined) await folders.make(this.log.folder);
+    const file = await fs.open(path, 'create');
+    try {
+      await write(file);
+      const flushes = [file.sync(), fs.syncDirectory(this.log.folder), folders.flush()];
+      await watchdog.watch(Promise.all(flushes)).catch((error: unknown) => {
+        onFatal(error); // Rule B5.2.
+        throw error;
+      });
+    } finally {
+      await file.close();
+    }
+  }
+
+  async #findIntact(
+    segment: ExpectedSegment,
+    visit: (batch: FoundBatch) => void,
+  ): Promise<readonly BatchRun[]> {
+    const belongs = (header: BatchHeader): boolean =>
+      header.baseOffset >= segment.baseOffset &&
+      header.lastOffset < segment.endOffset &&
+      checkEpoch(header, this.log.epochs) === undefined;
+    const search = { from: 0, to: segment.bytes, belongs };
+    const runs = await this.#read(segment, (file) => findRuns(file, search, visit));
+    return intactRuns(segment, runs ?? []);
+  }
+
+  /** Opens the file anew, because a pooled handle may be that of a deleted one. */
+  async #read<Result>(
+    { path }: ExpectedSegment,
+    read: (file: FileHandle) => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const file = await this.#context.fs.open(path, 'read').catch((error: unknown) => {
+      if (error instanceof FileSystemError && (error.isMissing || error.isUnreadable))
+        return undefined;
+      throw error;
+    });
+    try {
+      return file && (await read(file));
+    } finally {
+      await file?.close();
+    }
+  }
+}
+
+/** The offsets of a missing file between two others count as missing from the one before it. */
+async function listExpected({ fs }: LogContext, log: PartitionLog): Promise<ExpectedSegment[]> {
+  const { checkpointEnd: end, logStartOffset } = log;
+  const at = (baseOffset: Offset, bytes: number) => ({
+    baseOffset,
+    bytes,
+    path: segmentPath(log, baseOffset),
+  });
+  const listed = await listSegmentFiles(fs, log.folder);
+  const files = listed.filter(({ baseOffset }) => baseOffset < end.segmentBase);
+  files.push(at(end.segmentBase, end.position));
+  if (files.every(({ baseOffset }) => baseOffset > logStartOffset))
+    files.unshift(at(logStartOffset, 0));
+  return files.map((file, index) => {
+    const next = files[index + 1];
+    return { ...file, endOffset: next?.baseOffset ?? end.offset, isActive: next === undefined };
+  });
+}
+
+function segmentPath({ folder }: PartitionLog, baseOffset: Offset): string {
+  return `${folder}/${segmentFileName(baseOffset)}`;
+}
+
+function noSpace(path: string): FileSystemError {
+  return new FileSystemError('ENOSPC', 'write', path);
+}

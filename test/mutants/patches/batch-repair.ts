@@ -1,0 +1,79 @@
+/** Mutants of the repair of damaged batches from other replicas. */
+import type { Mutant } from '../patch.ts';
+
+const core = 'broker/replication/core/batch-repair.ts';
+
+function mutant(name: string, breaks: string, file: string, find: string, replace: string): Mutant {
+  return {
+    name: `batch-repair/${name}`,
+    rule: 'B5.13',
+    breaks,
+    patches: [{ file, find, replace }],
+  };
+}
+
+export const batchRepairMutants: readonly Mutant[] = [
+  mutant(
+    'ask-only-the-leader',
+    'Only a leader supplies batches.',
+    'broker/replication/repair/batch-repairs.ts',
+    'partition.replicas.filter((node) => node !== nodeId)',
+    'partition.replicas.filter((node) => node !== nodeId && node === partition.leader)',
+  ),
+  mutant(
+    'truncate-in-recovery',
+    'Recovery discards the intact batches that follow damage.',
+    'broker/storage/recovery/log-recovery.ts',
+    "verdict === 'damaged' && mayRepair",
+    'false',
+  ),
+  mutant(
+    'register-as-suspect',
+    'The controller goes on distrusting a replica whose batches were repaired.',
+    'broker/storage/log-metadata.ts',
+    '&& metadata.damage.isRepairable !== true',
+    '',
+  ),
+  mutant(
+    'trust-neighbours',
+    'A splice hides valid batches that came from another log.',
+    core,
+    'if (!evidence.isCompacted) return !evidence.hasOtherNeighbour;',
+    'if (!evidence.isCompacted) return true;',
+  ),
+  mutant(
+    'splice-any-compacted-copy',
+    'A compacted log takes batches from a replica that was compacted differently.',
+    core,
+    'copy.headers.every((header) => isRemnantOf(header, copy, evidence.damagedBytes))',
+    'true',
+  ),
+  mutant(
+    'replace-only-the-segment',
+    'A compacted log replaces the damaged segment instead of its whole prefix.',
+    'broker/replication/repair/repair-attempt.ts',
+    'Math.max(damaged.endOffset, this.#completeFrom)',
+    'damaged.endOffset',
+  ),
+  mutant(
+    'keep-old-aborts',
+    'A log does not replay the transactions of the segments that it has copied.',
+    'broker/storage/log/partition-log.ts',
+    'if (copied !== undefined) await this.#forgetDerivedState(copied.hasTransactions);',
+    '',
+  ),
+  mutant(
+    'suspend-for-committed-damage',
+    'Lost committed records take the whole partition offline.',
+    core,
+    "isOutOfService || obstacle === 'uncommitted'",
+    'true',
+  ),
+  mutant(
+    'keep-uncommitted-damage',
+    'A leader keeps leading with damaged records that no replica can supply.',
+    core,
+    "isOutOfService || obstacle === 'uncommitted'",
+    'isOutOfService',
+  ),
+];

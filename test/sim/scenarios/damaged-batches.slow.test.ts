@@ -1,0 +1,212 @@
+import { describe, expect, it } from 'vitest';
+import { layout } from '../../../proto/records/batch-layout.ts';
+import { truncateFile } from '../../support/runtime/disk-damage.ts';
+import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
+import {
+  damagerOf,
+  expectForeignBatchesReplaced,
+  expectLossReported,
+  expectNothingBroughtBack,
+  expectRecovery,
+  expectScatteredDamageRepaired,
+  expectTombstoneNotLost,
+  expectUncommittedTailDropped,
+  record,
+  withBatches,
+  withUnevenCompaction,
+} from './damaged-batches.ts';
+import { createScraper } from './setup.ts';
+
+describe('replicas that are all damaged, at different places', () => {
+  it.each(['shutdown', 'crash'] as const)('repair each other after a %s', async (stop) => {
+    const { world, brokers } = await expectScatteredDamageRepaired(stop);
+    expect(await createScraper(world)(brokers[0], 'repaired_batches_total')).toBe(1);
+  });
+
+  it('repair every field of a header', async () => {
+    const scene = await withBatches();
+    await scene.stopBrokers();
+    const bytes = [7, layout.batchLength + 2, layout.leaderEpoch + 3, layout.magic, layout.crc, 26];
+    for (const [index, node] of scene.brokers.entries()) {
+      const damage = damagerOf(scene, node);
+      for (const [at, byte] of bytes.entries()) damage(6 * at + 2 * index, { byte });
+    }
+    await expectRecovery(scene);
+  });
+
+  it('combine overlapping ranges, of which each batch has a single copy', async () => {
+    const scene = await withBatches({ 'segment.bytes': '8192' });
+    await scene.stopBrokers();
+    for (const [index, node] of scene.brokers.entries()) {
+      const damage = damagerOf(scene, node);
+      for (let at = 5; at < 35; at++) if (Math.floor((at - 5) / 10) !== index) damage(at, 'zero');
+    }
+    await expectRecovery(scene);
+  });
+
+  it('restore a first, a middle and a last segment that were deleted or shortened', async () => {
+    const scene = await withBatches({ 'segment.bytes': '4096' });
+    await scene.stopBrokers();
+    for (const [index, { disk }] of scene.brokers.entries()) {
+      const paths = filesIn(disk, scene.folder('t'));
+      deleteFile(disk, paths.at([0, 2, -1][index] ?? 0) ?? '');
+      truncateFile(disk, paths.at([-2, 1, 3][index] ?? 0) ?? '', 1_000);
+    }
+    await expectRecovery(scene);
+  });
+
+  it('repair a compacted log in place where they have the same batches', async () => {
+    const scene = await withBatches({ 'cleanup.policy': 'compact' });
+    await scene.stopBrokers();
+    for (const [index, node] of scene.brokers.entries())
+      damagerOf(scene, node)(10 * (index + 1), 'zero');
+    await expectRecovery(scene);
+  });
+
+  it('repair the log of the transaction coordinator', async () => {
+    const scene = await withBatches();
+    for (let at = 0; at < 3; at++) await scene.transact('t', 'commit', record(`transaction ${at}`));
+    await scene.stopBrokers();
+    for (const [index, node] of scene.brokers.entries())
+      damagerOf(scene, node, '__transactions')(2 * index);
+    await expectRecovery(scene);
+    await scene.transact('t', 'commit', record('afterwards'));
+  });
+
+  it('are repaired on full disks', async () => {
+    const scene = await withBatches();
+    await scene.time.advance(20_000);
+    for (const [index, node] of scene.brokers.entries()) {
+      node.disk.capacityBytes = node.disk.usedBytes;
+      damagerOf(scene, node)(10 * (index + 1));
+    }
+    await scene.expectRepaired();
+    await scene.expectRecords();
+  });
+});
+
+describe('a damaged replica', () => {
+  it('is repaired without an election or a change of the ISR', async () => {
+    const scene = await withBatches();
+    await scene.time.advance(20_000);
+    const before = scene.state('t');
+    damagerOf(scene, scene.brokers[0])(10);
+    await expectRecovery(scene);
+    expect(scene.state('t')).toEqual(before);
+  });
+
+  it('keeps its other batches until the replica with the copy returns', async () => {
+    const scene = await withBatches();
+    await scene.stopBrokers();
+    const [first, second] = scene.brokers;
+    const path = scene.batches(first, 't')[0]?.path ?? '';
+    for (const node of [first, second]) damagerOf(scene, node)(10);
+    const damaged = contentOf(first.disk, path);
+    for (const node of [first, second]) node.start();
+    await scene.time.advance(30_000);
+    expect(contentOf(first.disk, path)).toEqual(damaged);
+    expect(scene.world.reached.has('log-repair-waiting unreachable')).toBe(true);
+    expect(scene.world.reached.has('records-lost')).toBe(false);
+    await expectRecovery(scene);
+  });
+
+  it('does not keep valid batches that came from another log', expectForeignBatchesReplaced);
+
+  it('drops a damaged tail that was never committed', expectUncommittedTailDropped);
+
+  it('is truncated and copied again at feature level 1', async () => {
+    const scene = await withBatches({}, 1);
+    await scene.stopBrokers();
+    damagerOf(scene, scene.brokers[1])(10);
+    await expectRecovery(scene);
+    expect(scene.world.reached.has('log-damaged')).toBe(true);
+    expect(scene.world.reached.has('batches-repaired')).toBe(false);
+  });
+});
+
+describe('the repair of a compacted log', () => {
+  it('brings back neither a deleted key nor an aborted record', expectNothingBroughtBack);
+
+  it('does not lose the tombstone of a value that it keeps', expectTombstoneNotLost);
+
+  it.each([1, 3, 5, 7, 9, 11, 13])(
+    'survives a power loss at step %i of a replacement',
+    async (step) => {
+      const scene = await withUnevenCompaction();
+      const [node] = scene.brokers;
+      damagerOf(scene, node)(1, 'zero');
+      let steps = 0;
+      node.onOperation = (kind, path) => {
+        if (path.endsWith('.copied') || (steps > 0 && kind !== 'read' && kind !== 'stat')) steps++;
+      };
+      for (const each of scene.brokers) each.start();
+      await scene.time.runUntil(() => steps >= 2 * step, 60_000);
+      node.losePower();
+      await expectRecovery(scene);
+      expect(filesIn(node.disk, scene.folder('t'), /copied|swap/)).toEqual([]);
+    },
+  );
+
+  it('waits for disk space, and discards nothing meanwhile', async () => {
+    const scene = await withUnevenCompaction();
+    const [node] = scene.brokers;
+    for (const each of scene.brokers) each.start();
+    await scene.time.advance(20_000);
+    damagerOf(scene, node)(1, 'zero');
+    node.disk.capacityBytes = node.disk.usedBytes + 1_000;
+    const before = scene.batches(node, 't');
+    await scene.time.advance(20_000);
+    expect(scene.world.reached.has('log-repair-failed')).toBe(true);
+    expect(scene.batches(node, 't')).toEqual(before);
+    node.disk.capacityBytes = 2 ** 40;
+    await expectRecovery(scene);
+  });
+});
+
+describe('records of which no replica has a copy', () => {
+  it('are reported and refused, until they are deleted', async () => {
+    const scene = await expectLossReported();
+    const damaged = () => createScraper(scene.world)(scene.brokers[0], 'damaged_ranges');
+    expect(await damaged()).toBe(1);
+    await scene.run(scene.client.admin.deleteRecords({ topic: 't', partition: 0, before: 21n }));
+    scene.written.get('t')?.splice(0, 21);
+    await scene.expectRepaired();
+    await scene.expectRecords();
+    expect(await damaged()).toBe(0);
+  });
+
+  it('do not keep a replica from repairing the damaged batches next to them', async () => {
+    const scene = await withBatches();
+    await scene.stopBrokers();
+    for (const [index, node] of scene.brokers.entries()) {
+      const damage = damagerOf(scene, node);
+      for (const at of [
+        [18, 19, 20, 21, 22, 23],
+        [20, 23],
+        [20, 21],
+      ][index] ?? [])
+        damage(at, 'zero');
+    }
+    for (const node of scene.brokers) node.start();
+    await scene.time.advance(30_000);
+    for (const { running } of scene.brokers)
+      expect(running?.broker?.replicaManager?.batchRepairs.unrepaired()).toMatchObject([
+        { from: 20, to: 21, obstacle: 'lost' },
+      ]);
+  });
+
+  it('need an unclean election if recovery finds them and they may be uncommitted', async () => {
+    const scene = await withBatches();
+    for (const node of scene.brokers) node.kill();
+    for (const node of scene.brokers) damagerOf(scene, node)(20);
+    for (const node of scene.brokers) node.start();
+    await scene.time.advance(20_000);
+    expect(scene.state('t')?.leader).toBeUndefined();
+    await scene.run(
+      scene.client.admin.electLeader({ topic: 't', partition: 0 }, { unclean: true }),
+    );
+    scene.written.get('t')?.splice(20);
+    await scene.expectRepaired();
+    await scene.expectRecords();
+  });
+});

@@ -1,0 +1,186 @@
+/** Scenarios in which replicas repair each other's batches, shared by tests and mutants. */
+import { deepStrictEqual, ok, rejects, strictEqual } from 'node:assert';
+import { offset } from '../../../proto/model/offset.ts';
+import { flipBit } from '../../support/runtime/disk-damage.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
+import { overwrite } from '../damage/log-files.ts';
+import { type DamageScene, type KeyValue, startDamageScene } from '../damage/scene.ts';
+
+export const record = (key: number | string, bytes = 500): KeyValue => ({
+  key: `k${key}`,
+  value: `v${key}`.padEnd(bytes),
+});
+
+/** Topic `t` has 40 batches of one record. */
+export async function withBatches(
+  config: Record<string, string> = {},
+  featureLevel = 2,
+): Promise<DamageScene> {
+  const scene = await startDamageScene({ t: config }, { featureLevel });
+  for (let at = 0; at < 40; at++) await scene.send('t', record(at));
+  await scene.time.advance(100);
+  return scene;
+}
+
+/** Returns a function that damages the batch at an offset. It goes by the files as they are now. */
+export function damagerOf(scene: DamageScene, node: SimNode, topic = 't') {
+  const batches = scene.batches(node, topic);
+  return (at: number, how: 'flip' | 'zero' | { readonly byte: number } = 'flip'): void => {
+    const batch = batches.find(({ header }) => header.lastOffset >= at);
+    ok(batch !== undefined, `node ${node.id} has no batch at offset ${at}`);
+    const { path, header } = batch;
+    if (how === 'zero') overwrite(node.disk, path, header.at, Buffer.alloc(header.byteLength));
+    else
+      flipBit(
+        node.disk,
+        path,
+        8 * (header.at + (how === 'flip' ? header.byteLength - 5 : how.byte)),
+      );
+  };
+}
+
+/** Starts the brokers, and throws unless every record comes back and the partition takes writes. */
+export async function expectRecovery(scene: DamageScene): Promise<void> {
+  for (const node of scene.brokers) node.start();
+  await scene.expectRepaired();
+  await scene.send('t', record('later'));
+  await scene.expectRepaired();
+  await scene.expectRecords();
+  strictEqual(scene.state('t')?.uncleanEpoch, undefined);
+}
+
+/** Every replica has a flipped bit in another batch. After a crash, recovery is what finds them. */
+export async function expectScatteredDamageRepaired(
+  stop: 'shutdown' | 'crash',
+): Promise<DamageScene> {
+  const scene = await withBatches();
+  if (stop === 'shutdown') await scene.stopBrokers();
+  for (const node of scene.brokers) node.kill();
+  for (const [index, node] of scene.brokers.entries()) damagerOf(scene, node)(10 * (index + 1));
+  await expectRecovery(scene);
+  strictEqual(scene.world.reached.get('batches-repaired'), 3);
+  return scene;
+}
+
+/** A block of another topic, whose batches have the same offsets and sizes, lands at a file's start. */
+export async function expectForeignBatchesReplaced(): Promise<void> {
+  const scene = await startDamageScene({ t: {}, other: {} });
+  for (let at = 10; at < 40; at++)
+    for (const topic of ['t', 'other'])
+      await scene.send(topic, { key: `${at}`, value: topic.padEnd(500, topic) });
+  await scene.stopBrokers();
+  const [node] = scene.brokers;
+  const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
+  overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 0, foreign.subarray(0, 4_096));
+  await expectRecovery(scene);
+}
+
+/** No replica has offset 20. Returns once that has been reported. */
+export async function expectLossReported(): Promise<DamageScene> {
+  const scene = await withBatches();
+  await scene.stopBrokers();
+  for (const node of scene.brokers) damagerOf(scene, node)(20, 'zero');
+  for (const node of scene.brokers) node.start();
+  await scene.time.advance(20_000);
+  strictEqual(scene.world.reached.get('records-lost'), 3);
+  await scene.send('t', record('later'));
+  for (const node of scene.brokers) {
+    const read = async (from: number) =>
+      scene
+        .replica(node, 't')
+        ?.log.borrow(offset(from), { maxBytes: 1_000_000, below: offset(40) });
+    strictEqual((await scene.run(read(0)))?.endOffset, 20);
+    await rejects(scene.run(read(20)), {
+      code: 'CORRUPT_LOG',
+      message: /offsets 20 to 20 are damaged/,
+    });
+    strictEqual((await scene.run(read(21)))?.endOffset, 40);
+  }
+  return scene;
+}
+
+const compacted = {
+  'cleanup.policy': 'compact',
+  'segment.bytes': '4096',
+  'min.cleanable.dirty.ratio': '0',
+  'delete.retention.ms': '1',
+};
+
+/**
+ * The first broker has compacted away a deleted key with its tombstone, and an aborted record with its
+ * marker. The others have not compacted at all. Each filler takes up a segment.
+ */
+export async function withUnevenCompaction(): Promise<DamageScene> {
+  const scene = await startDamageScene(
+    { t: compacted },
+    { settings: { 'cleaner-check-ms': '3600000' } },
+  );
+  const [cleaned] = scene.brokers;
+  cleaned.overrides.set('cleaner-check-ms', '200');
+  cleaned.restart();
+  await scene.time.advance(3_000);
+  await scene.send('t', record('first', 4_000));
+  await scene.send('t', record('deleted'));
+  await scene.transact('t', 'abort', record('aborted'));
+  await scene.send('t', record('second', 4_000));
+  await scene.send('t', { key: 'kdeleted', value: null });
+  for (const filler of ['third', 'fourth', 'fifth']) {
+    await scene.send('t', record(filler, 4_000));
+    await scene.time.advance(2_000);
+  }
+  const counts = scene.brokers.map(
+    (node) => scene.batches(node, 't').filter(({ header }) => header.recordCount > 0).length,
+  );
+  deepStrictEqual(counts, [5, 9, 9]);
+  await scene.stopBrokers();
+  return scene;
+}
+
+/** The replica that is compacted furthest loses the place where the deleted and aborted records were. */
+export async function expectNothingBroughtBack(): Promise<void> {
+  const scene = await withUnevenCompaction();
+  const [cleaned] = scene.brokers;
+  // A shortened file does not even show how many bytes are missing.
+  const hole = scene.batches(cleaned, 't').find(({ header }) => header.baseOffset === 1);
+  ok(hole !== undefined);
+  cleaned.disk.replaceContent(
+    hole.path,
+    cleaned.disk.file(hole.path).content().subarray(0, hole.header.at),
+  );
+  // It must not compact again before it is checked.
+  cleaned.overrides.clear();
+  for (const node of scene.brokers) node.start();
+  await scene.time.advance(3_000);
+  await rejects(scene.expectRecords(), { code: 'CORRUPT_LOG' });
+  await expectRecovery(scene);
+}
+
+/** A replica that still has the deleted value loses its tombstone, which the only other one has dropped. */
+export async function expectTombstoneNotLost(): Promise<void> {
+  const scene = await withUnevenCompaction();
+  const [, damaged] = scene.brokers;
+  const tombstone = scene.batches(damaged, 't').find(({ header }) => header.baseOffset === 5);
+  ok(tombstone !== undefined);
+  damaged.disk.replaceContent(
+    tombstone.path,
+    damaged.disk.file(tombstone.path).content().subarray(0, tombstone.header.at),
+  );
+  damaged.overrides.set('cleaner-check-ms', '200');
+  await expectRecovery(scene);
+}
+
+/** A leader's last batch, which no follower has, is damaged. */
+export async function expectUncommittedTailDropped(): Promise<void> {
+  const scene = await withBatches();
+  const [leader, ...followers] = scene.brokers;
+  for (const node of followers) node.kill();
+  await scene.run(
+    scene.client.producer({ acks: 'leader' }).send({ topic: 't', value: 'unreplicated' }),
+  );
+  await scene.time.advance(20_000);
+  leader.kill();
+  damagerOf(scene, leader)(40);
+  leader.start();
+  await scene.time.advance(1_000);
+  await expectRecovery(scene);
+}
