@@ -14,6 +14,7 @@ import {
   variantNames,
   variants,
 } from './cluster/variants/variants.ts';
+import { damageGoals } from './damage/simulate.ts';
 import { backupGoals, clusterGoals, quorumGoals } from './goals.ts';
 import { runInThisProcess, runRange, workersFor } from './runner/seed-pool.ts';
 import { replayCommand, type SeedRun } from './runner/seed-run.ts';
@@ -32,6 +33,7 @@ Name variants to run only those. Compaction and automatic repair need no variant
   --plain                 no variant: only topics and groups, over gRPC
   --of cluster|quorum     simulate a whole cluster (default) or only the controller quorum
   --of backup             destroy a cluster at a random moment, restore it and resume its applications
+  --of damage             damage the files of several brokers at once; every record with a copy must return
 ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description}`).join('\n')}
   --mutant NAME           patch a bug into the product (see npm run mutants -- --list)
   --faults 1,2,3 | none   inject only these of the seed's faults
@@ -165,7 +167,8 @@ async function printShrunk(run: SeedRun, failed: RunResult): Promise<void> {
 
 /** Fails the command if no seed reached some coverage goal. */
 function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Variant[]): void {
-  const defaults = { quorum: quorumGoals, backup: backupGoals }[values.of] ?? clusterGoals;
+  const defaults =
+    { quorum: quorumGoals, backup: backupGoals, damage: damageGoals }[values.of] ?? clusterGoals;
   // Other variants change the faults or remove workloads, so they reach only their own goals.
   const hasDefaults = selected.length === 0 || selected === everyFeature;
   const goals = [...(hasDefaults ? defaults : []), ...variantGoals(selected)];
@@ -177,8 +180,8 @@ function checkGoals(reached: ReadonlyMap<string, number>, selected: readonly Var
 
 function parseRun(): SeedRun {
   const { of, mutant, faults } = values;
-  if (of !== 'cluster' && of !== 'quorum' && of !== 'backup')
-    throw new Error(`unknown simulator "${of}"; expected cluster, quorum or backup`);
+  if (of !== 'cluster' && of !== 'quorum' && of !== 'backup' && of !== 'damage')
+    throw new Error(`unknown simulator "${of}"; expected cluster, quorum, backup or damage`);
   const numbers = faults === 'none' ? [] : faults?.split(',').map(Number);
   const named = variantNames.filter((name) => values[name]);
   if (values.plain && named.length > 0)

@@ -3,11 +3,12 @@ import { simulateDisaster } from '../backup/simulate.ts';
 import type { Reduction } from '../cluster/reduction.ts';
 import { simulateCluster } from '../cluster/simulate.ts';
 import type { Variant } from '../cluster/variants/variants.ts';
+import { simulateDamage } from '../damage/simulate.ts';
 import { simulateQuorum } from '../quorum/simulate.ts';
 import type { RunResult } from '../world.ts';
 
 export interface SeedRun {
-  readonly of: 'cluster' | 'quorum' | 'backup';
+  readonly of: 'cluster' | 'quorum' | 'backup' | 'damage';
   /** The name of a mutant from test/mutants. The caller must load this module with it applied. */
   readonly mutant: string | undefined;
   readonly variants: readonly Variant[];
@@ -27,6 +28,7 @@ export interface SeedResult extends RunResult {
 function runSeed(run: SeedRun, seed: number): Promise<RunResult> {
   const { variants, reduction } = run;
   if (run.of === 'backup') return simulateDisaster(seed);
+  if (run.of === 'damage') return simulateDamage(seed);
   return run.of === 'quorum'
     ? simulateQuorum(seed)
     : simulateCluster(seed, { variants, reduction });
