@@ -14,13 +14,7 @@ import { Fork } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import type { ReportForkRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { PeerClient, type PeerClientOptions } from '../../proto/link/calls.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
-import {
-  type History,
-  haveForked,
-  spansSince,
-  storedBy,
-  voterTag,
-} from '../../proto/metadata/history.ts';
+import { type History, haveForked, spansSince, storedBy } from '../../proto/metadata/history.ts';
 import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { logIndex, revision } from '../../proto/model/offset.ts';
@@ -28,7 +22,7 @@ import { encodeStored } from '../../proto/model/stored.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Envelope } from '../raft/core/messages.ts';
 import { latestConfiguration } from '../raft/core/step-context.ts';
-import { nodeIdOf, storageIdOf, type VoterId, voterId } from '../raft/core/voter.ts';
+import { nodeIdOf, storageIdOf, type VoterId, voterId, voterTag } from '../raft/core/voter.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { MessageGuard } from '../raft/transport.ts';
 import { describeFork, forkBetween, isEndedBy, withNode } from './core/fork.ts';

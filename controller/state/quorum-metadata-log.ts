@@ -1,6 +1,5 @@
 /** Adapts the Raft quorum to the log interface that `DecisionQueue` writes to. */
 
-import { voterTag } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { encodeChange, record } from '../../proto/metadata/records.ts';
 import { hasLevel2 } from '../../proto/model/feature-levels.ts';
@@ -9,6 +8,7 @@ import { crc32c } from '../../proto/records/crc32c.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { EventJournal } from '../events/event-journal.ts';
+import { voterTag } from '../raft/core/voter.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { QuorumStatus } from '../raft/status.ts';
 import type { MetadataLog } from './decision-queue.ts';

@@ -8,17 +8,17 @@
  * active controller made in one term. Like leader epochs in a partition, they compare at any revision.
  */
 import type {
+  Fork,
+  ForkSide,
   History,
   HistoryExtended,
   HistorySpan,
   VoterRevision,
 } from '../generated/highwater/metadata/v1/records.ts';
-import type { StorageId } from '../model/ids.ts';
 import { type Revision, revision } from '../model/offset.ts';
-import { crc32c } from '../records/crc32c.ts';
 import { spansQuorumRecovery } from './quorum-recovery.ts';
 
-export type { History };
+export type { Fork, ForkSide, History };
 
 /** A node that has missed more controller elections than this cannot be compared. */
 const maxSpans = 256;
@@ -74,11 +74,6 @@ export function wasAbandoned(own: History, current: History): boolean {
 /** Drops the spans that a node at revision `known` does not need for its comparison. */
 export function spansSince({ spans }: History, known: number): readonly HistorySpan[] {
   return spans.slice(Math.max(0, spanIndexAt(spans, known)));
-}
-
-/** A short form of a voter's storage ID, because every change lists the voters. */
-export function voterTag(storageId: StorageId): number {
-  return crc32c(Buffer.from(storageId));
 }
 
 /** The revision that a voter is known to have stored, or 0. */

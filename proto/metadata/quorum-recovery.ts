@@ -4,7 +4,11 @@
  * Recovery loses the changes committed beyond the survivor's log, although brokers may have acted
  * on them and may hold data because of them. It leaves a large jump in revisions and epochs.
  */
-import type { MetadataImage } from './image.ts';
+
+/** An image or a history. */
+interface AtRevision {
+  readonly revision: number;
+}
 
 /** Recovery adds this to the revision. It exceeds the length of any lost history. */
 export const recoveryRevisionJump = 1_000_000_000;
@@ -13,10 +17,7 @@ export const recoveryRevisionJump = 1_000_000_000;
 export const recoveryEpochJump = 1_000_000;
 
 /** Whether a recovery lies between the images, so that missing items may be lost, not deleted. */
-export function spansQuorumRecovery(
-  before: Pick<MetadataImage, 'revision'>,
-  after: Pick<MetadataImage, 'revision'>,
-): boolean {
+export function spansQuorumRecovery(before: AtRevision, after: AtRevision): boolean {
   // Use half the jump, because `before` may itself be ahead of the survivor.
   return after.revision - before.revision > recoveryRevisionJump / 2;
 }
@@ -29,6 +30,6 @@ export function epochsSpanQuorumRecovery(earlier: number, later: number): boolea
 /**
  * Returns an epoch above those of any partition created in a lost history, or 0 if there is none.
  */
-export function recoveryEpochFloor({ revision }: MetadataImage): number {
+export function recoveryEpochFloor({ revision }: AtRevision): number {
   return Math.floor(revision / recoveryRevisionJump) * recoveryEpochJump;
 }

@@ -2,8 +2,10 @@
  * Voter identities and majorities. A voter is identified by its node ID and storage ID. A node with
  * a wiped disk has forgotten its votes, so it can only rejoin as a different voter (rule B4.9).
  */
+
 import type { BrandedString, NodeId, StorageId } from '../../../proto/model/ids.ts';
 import type { LogIndex } from '../../../proto/model/offset.ts';
+import { crc32c } from '../../../proto/records/crc32c.ts';
 
 /** Node id and storage UUID as one comparable value, `1/0b6f…`. */
 export type VoterId = BrandedString<'VoterId'>;
@@ -34,6 +36,11 @@ export function nodeIdOf(id: VoterId): NodeId {
 
 export function storageIdOf(id: VoterId): StorageId {
   return id.slice(id.indexOf('/') + 1) as StorageId;
+}
+
+/** A short form of a voter's storage ID, because every metadata change lists the voters. */
+export function voterTag(storageId: StorageId): number {
+  return crc32c(Buffer.from(storageId));
 }
 
 export function isVoterIn(configuration: Pick<Configuration, 'voters'>, id: VoterId): boolean {

@@ -1,8 +1,9 @@
 /** A fork of the metadata: two histories, and the nodes that are known to have each. */
-import type { Fork, ForkSide } from '../../../proto/generated/highwater/metadata/v1/records.ts';
 import {
   describeHistory,
   emptyHistory,
+  type Fork,
+  type ForkSide,
   type History,
   haveForked,
 } from '../../../proto/metadata/history.ts';

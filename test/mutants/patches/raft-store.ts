@@ -1,4 +1,4 @@
-/** Mutants of recovery of the Raft log and snapshot from disk. */
+/** Mutants of recovery of the Raft log and snapshot from disk, and of their repair. */
 import type { Mutant } from '../patch.ts';
 
 export const raftStoreMutants: readonly Mutant[] = [
@@ -54,6 +54,27 @@ export const raftStoreMutants: readonly Mutant[] = [
         find: 'Math.max(recordedTo, durableTo, coveredTo)',
         replace: 'Math.max(recordedTo, coveredTo)',
       },
+    ],
+  },
+  {
+    name: 'raft-repair/end-early',
+    rule: 'B4.23',
+    breaks: 'A damaged member leads before its log has reached its former end.',
+    patches: [
+      {
+        file: 'controller/raft/core/repair.ts',
+        find: 'isUpToDate(log.last, formerLast)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
+    name: 'raft-repair/discard-salvaged-entries',
+    rule: 'B4.23',
+    breaks:
+      'The intact entries after a damaged one are not used, although they may be the last copy.',
+    patches: [
+      { file: 'controller/raft/core/repair.ts', find: 'attach(ctx, fragment);', replace: ';' },
     ],
   },
 ];

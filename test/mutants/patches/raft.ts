@@ -56,27 +56,6 @@ export const raftMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'raft-repair/end-early',
-    rule: 'B4.23',
-    breaks: 'A damaged member leads before its log has reached its former end.',
-    patches: [
-      {
-        file: 'controller/raft/core/repair.ts',
-        find: 'isUpToDate(log.last, formerLast)',
-        replace: 'true',
-      },
-    ],
-  },
-  {
-    name: 'raft-repair/discard-salvaged-entries',
-    rule: 'B4.23',
-    breaks:
-      'The intact entries after a damaged one are not used, although they may be the last copy.',
-    patches: [
-      { file: 'controller/raft/core/repair.ts', find: 'attach(ctx, fragment);', replace: ';' },
-    ],
-  },
-  {
     name: 'raft/skip-pre-vote',
     rule: 'B4.5',
     breaks: 'A member that returns from a network partition deposes a healthy leader.',

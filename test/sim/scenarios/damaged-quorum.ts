@@ -65,9 +65,11 @@ export async function expectEntriesCombined(): Promise<void> {
 
 export async function expectWaitWithoutCopy(): Promise<void> {
   const { cluster, damage } = await start();
+  // The broker would tell the voters that they once had more.
+  cluster.node(4)?.kill();
   await damage('quorum-log', [[-2], [-2], [-2]]);
   strictEqual(
-    cluster.activeController,
+    cluster.activeController?.id,
     undefined,
     'B4.23 the quorum went on without a committed entry',
   );

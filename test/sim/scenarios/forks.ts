@@ -68,11 +68,14 @@ async function restoreNode1({ roles = combined, evidence, snapshots }: Options =
   await write(client, 'invoices', 'invoice');
   await run(client.close());
   await world.time.advance(1_000);
-  node(2).losePower();
-  node(1).loseDisk(copy);
+  // A paused node 3 reads what its machine has received meanwhile, but gets no further.
+  for (const id of [1, 2]) world.network.cut(node(3).id, node(id).id);
   node(3).resume();
   await world.time.advance(100);
-  const forks = () => cluster.nodes.map(({ running }) => running?.controller?.forks.problem);
+  node(2).losePower();
+  node(1).loseDisk(copy);
+  world.network.healAll();
+  const forks = () => [1, 2, 3].map((id) => node(id).running?.controller?.forks.problem);
   return { world, cluster, run, node, connect, write, start, read, forks };
 }
 
@@ -111,7 +114,11 @@ export async function expectForkHalts(isCompacted: boolean): Promise<void> {
   const expectHalted = async (): Promise<void> => {
     ok(topicsOf(node(2)).includes('invoices'), 'S100 node 2 lost its committed metadata');
     deepStrictEqual(removed, [], 'S100 node 2 removed a log because of the other history');
-    strictEqual(cluster.activeController, undefined, 'S100 a controller is active after a fork');
+    strictEqual(
+      cluster.activeController?.id,
+      undefined,
+      'S100 a controller is active after a fork',
+    );
     for (const problem of forks())
       match(problem ?? '', /nodes 1, 3 have history \w{8} at revision \d+/);
     strictEqual(await createScraper(world)(node(1), 'metadata_forked'), 1);
@@ -124,7 +131,7 @@ export async function expectForkHalts(isCompacted: boolean): Promise<void> {
   // Nodes 1 and 3 are a majority, and must remember the fork without node 2.
   for (const each of cluster.nodes) each.losePower();
   await start(1, 3);
-  strictEqual(cluster.activeController, undefined, 'S100 a restart ended the halt');
+  strictEqual(cluster.activeController?.id, undefined, 'S100 a restart ended the halt');
   await start(2);
   await expectHalted();
 }
@@ -153,7 +160,7 @@ export async function expectCommittedEntriesKept(): Promise<void> {
   await world.time.advance(3_000);
   const image = second.running?.controller?.image;
   strictEqual(image?.revision, revision, 'S100 committed entries were replaced');
-  strictEqual(cluster.activeController, undefined, 'S100 a controller is active after a fork');
+  strictEqual(cluster.activeController?.id, undefined, 'S100 a controller is active after a fork');
 }
 
 /** Only a broker that was down has the first history, because node 2 never returns. */
@@ -210,7 +217,7 @@ export async function expectRollbackNoticed(evidence: Evidence): Promise<void> {
   const { cluster, run, connect, start, read, forks } = await restoreNode1({ evidence, roles });
   await start(3);
   await start(1);
-  strictEqual(cluster.activeController, undefined, 'B4.22 a rolled-back voter formed a quorum');
+  strictEqual(cluster.activeController?.id, undefined, 'B4.22 a rolled-back voter formed a quorum');
   await start(2);
   await start();
   deepStrictEqual(forks(), [undefined, undefined, undefined]);
@@ -259,7 +266,7 @@ export async function expectForeignChangeHalts(): Promise<void> {
     .propose(foreign)
     .catch(() => undefined);
   await world.time.advance(3_000);
-  strictEqual(cluster.activeController, undefined);
+  strictEqual(cluster.activeController?.id, undefined);
   strictEqual(cluster.image.groupConfigs.size, 0);
   ok(cluster.nodes.every(({ running }) => running?.controller?.forks.problem !== undefined));
 }
