@@ -13,7 +13,7 @@ import {
 import { ChangeHistory } from '../../proto/metadata/change-history.ts';
 import { emptyHistory, type History } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { encodeRecords, type MetadataRecord } from '../../proto/metadata/records.ts';
+import { eachRecord, encodeRecords, type MetadataRecord } from '../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
@@ -29,6 +29,7 @@ import type {
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';
+import type { ForkGuard } from '../state/fork-guard.ts';
 import type {
   AppliedChange,
   MetadataStateMachine,
@@ -46,7 +47,7 @@ interface PublisherOptions {
   readonly logger: Logger;
   readonly clock: Clock;
   /** A subscriber gets nothing unless its history agrees with this controller's (rule B4.21). */
-  readonly forks?: { agreesWith(node: NodeId, history: History): boolean };
+  readonly forks?: Pick<ForkGuard, 'agreesWith'>;
 }
 
 export class MetadataPublisher implements MetadataWatcher {
@@ -159,6 +160,8 @@ export class MetadataPublisher implements MetadataWatcher {
     }
     for (const change of missed) {
       if (!subscriber.hasCredit) return;
+      if (isForeign(change.bytes, subscriber))
+        return void this.#forks?.agreesWith(subscriber.nodeId, subscriber.history, true);
       const header = {
         revision: change.revision,
         isSnapshot: false,
@@ -191,6 +194,18 @@ interface Subscriber {
 interface SnapshotTransfer {
   readonly revision: Revision;
   readonly remaining: Iterator<MetadataRecord>;
+}
+
+/**
+ * Whether the next change continues another history than the subscriber's. This reveals a fork within
+ * one span, as when a machine is reverted with its memory.
+ */
+function isForeign(change: Uint8Array, { position, history }: Subscriber): boolean {
+  if (position === 0 || position !== history.revision) return false;
+  const [first] = eachRecord(change);
+  return (
+    first?.body?.kind === 'historyExtended' && first.body.value.previousDigest !== history.digest
+  );
 }
 
 /** Sends frames while there is credit. A whole snapshot may exceed the link's buffer. */

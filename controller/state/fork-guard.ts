@@ -25,7 +25,7 @@ import { latestConfiguration } from '../raft/core/step-context.ts';
 import { nodeIdOf, storageIdOf, type VoterId, voterId, voterTag } from '../raft/core/voter.ts';
 import type { Quorum } from '../raft/quorum.ts';
 import type { MessageGuard } from '../raft/transport.ts';
-import { describeFork, forkBetween, isEndedBy, withNode } from './core/fork.ts';
+import { describeFork, isEndedBy, withNode } from './core/fork.ts';
 import type { MetadataStateMachine } from './metadata-state-machine.ts';
 
 export interface ForkGuardOptions extends PeerClientOptions {
@@ -100,10 +100,10 @@ export class ForkGuard implements MessageGuard {
   }
 
   /** Compares a node's history with this controller's. Returns false if there is any fork. */
-  agreesWith(node: NodeId, history: History): boolean {
+  agreesWith(node: NodeId, history: History, isKnownToDiffer = false): boolean {
     if (this.#fork !== undefined) this.#halt(withNode(this.#fork, node, history));
     if (this.#fork !== undefined) return false;
-    const isForked = haveForked(this.#history, history);
+    const isForked = isKnownToDiffer || haveForked(this.#history, history);
     // A node that was removed from the cluster is refused, but cannot stop it.
     if (!this.#isMember(node)) return !isForked;
     if (isForked) this.#haltFor(node, history);
@@ -144,7 +144,12 @@ export class ForkGuard implements MessageGuard {
 
   #haltFor(node: NodeId, history: History | undefined): void {
     const self = nodeIdOf(this.#options.self);
-    this.#halt(forkBetween({ nodes: [self], history: this.#history }, { nodes: [node], history }));
+    this.#halt({
+      sides: [
+        { nodes: [self], history: this.#history },
+        { nodes: [node], history },
+      ],
+    });
   }
 
   #halt(fork: Fork): void {

@@ -42,7 +42,7 @@ const failureLogIntervalMs = 10_000;
 export interface LinkEndpointOptions {
   /** Fixed for the endpoint's lifetime. A node creates a new endpoint after joining a cluster. */
   readonly identity: PeerIdentity;
-  /** Supplies `PeerIdentity.metadataRevision` for each new link. */
+  /** Supplies `PeerIdentity.metadataRevision` for each handshake. */
   readonly metadataRevision?: () => number | undefined;
   readonly network: WireNetwork;
   readonly clock: Clock;
@@ -164,7 +164,8 @@ class Endpoint implements LinkEndpoint {
     const { clock, identity } = this.#options;
     const session = new LinkSession({
       clock,
-      local: { ...identity, metadataRevision: this.#options.metadataRevision?.() },
+      local: identity,
+      metadataRevision: this.#options.metadataRevision,
       timings: this.#timings,
       dialled,
       findAcceptor: (kind) => this.#acceptors.get(kind),

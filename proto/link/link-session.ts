@@ -36,6 +36,7 @@ import type { Wire, WireCloseReason, WireHandlers } from './wire.ts';
 export interface LinkSessionOptions {
   readonly clock: Clock;
   readonly local: PeerIdentity;
+  readonly metadataRevision?: (() => number | undefined) | undefined;
   readonly timings: LinkTimings;
   /** The peer of an outbound link, or undefined for an inbound one. */
   readonly dialled: PeerAddress | undefined;
@@ -203,8 +204,9 @@ export class LinkSession implements WireHandlers {
   }
 
   #sendHello(recipient: Hello['recipient']): void {
-    const { local } = this.#options;
-    const hello = { identity: local, recipient, streamCreditBytes: limits.linkStreamCreditBytes };
+    const { local, metadataRevision } = this.#options;
+    const identity = { ...local, metadataRevision: metadataRevision?.() };
+    const hello = { identity, recipient, streamCreditBytes: limits.linkStreamCreditBytes };
     this.#helloSentAt = this.#options.clock.now();
     this.#wire?.write([encodeHello(hello)], () => {});
   }

@@ -10,10 +10,6 @@ import {
 import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 
-export function forkBetween(first: ForkSide, second: ForkSide): Fork {
-  return { sides: [first, second].sort((a, b) => (a.nodes[0] ?? 0) - (b.nodes[0] ?? 0)) };
-}
-
 /** Adds a node to its side. Returns `fork` itself if that is not new, or if the node fits both sides. */
 export function withNode(fork: Fork, node: NodeId, history: History): Fork {
   const fitting = fork.sides.filter((side) => !haveForked(historyOf(side), history));
@@ -33,7 +29,8 @@ export function isEndedBy({ sides }: Fork, history: History): boolean {
 }
 
 export function describeFork({ sides }: Fork): string {
-  const parts = sides.map((side) => {
+  const ordered = sides.toSorted((a, b) => (a.nodes[0] ?? 0) - (b.nodes[0] ?? 0));
+  const parts = ordered.map((side) => {
     const list = side.nodes.join(', ');
     const holders = side.nodes.length === 1 ? `node ${list} has` : `nodes ${list} have`;
     return `${holders} history ${describeHistory(historyOf(side))}`;

@@ -5,8 +5,9 @@ import {
 } from '../../../broker/cluster/metadata-follower.ts';
 import { MetadataPublisher } from '../../../controller/api/metadata-publisher.ts';
 import { MetadataStateMachine } from '../../../controller/state/metadata-state-machine.ts';
+import type { History } from '../../../proto/metadata/history.ts';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
-import { topicId } from '../../../proto/model/ids.ts';
+import { type NodeId, topicId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
@@ -18,6 +19,7 @@ async function createSubscriber(
   world: ReturnType<typeof createMemoryWorld>,
   publisher: MetadataPublisher,
   onImage: MetadataFollowerOptions['onImage'],
+  history?: History,
 ) {
   const [controller, broker] = [await world.node(1), await world.node(2)];
   publisher.serve(controller.endpoint);
@@ -28,11 +30,39 @@ async function createSubscriber(
     logger: silentLogger,
     onImage,
     onUnreadable() {},
+    history: () => history,
   });
   return follower;
 }
 
 describe('MetadataPublisher', () => {
+  it("stops before a change that does not continue the subscriber's digest", async () => {
+    const { stateMachine, log } = loneController();
+    const world = createMemoryWorld();
+    const differing: NodeId[] = [];
+    const agreesWith = (node: NodeId, _: History, isKnownToDiffer?: boolean): boolean => {
+      if (isKnownToDiffer === true) differing.push(node);
+      return true;
+    };
+    const options = { logger: silentLogger, clock: world.time.clock, forks: { agreesWith } };
+    const publisher = new MetadataPublisher(stateMachine, options);
+    publisher.onRestored(stateMachine.image);
+    const extend = (digest: number) =>
+      log.propose(
+        encodeRecords([
+          record('historyExtended', { previousDigest: digest - 1, digest, spanId: 1, stored: [] }),
+        ]),
+      );
+    await extend(1);
+    const other = { ...stateMachine.image.history, digest: 7 };
+    const follower = await createSubscriber(world, publisher, () => undefined, other);
+    follower.start();
+    await world.time.advance(500);
+    await extend(2);
+    await world.time.advance(500);
+    expect([follower.image.revision, differing]).toEqual([other.revision, [2]]);
+  });
+
   it('sends a snapshot to a starting broker but every change to a reconnecting one', async () => {
     const stateMachine = new MetadataStateMachine(silentLogger);
     const world = createMemoryWorld();
