@@ -68,6 +68,12 @@ async function restoreNode1({ roles = combined, evidence, snapshots }: Options =
   await write(client, 'invoices', 'invoice');
   await run(client.close());
   await world.time.advance(1_000);
+  if (evidence === 'handshake') {
+    // Unlike a real one, a simulated machine does not keep the data of connections that timed out.
+    node(1).kill();
+    node(1).start();
+    await world.time.advance(100);
+  }
   // A paused node 3 reads what its machine has received meanwhile, but gets no further.
   for (const id of [1, 2]) world.network.cut(node(3).id, node(id).id);
   node(3).resume();
