@@ -81,7 +81,7 @@ export type {
   GroupSettingInfo,
   GroupSummaryInfo,
 } from './admin/group-admin.ts';
-export type { ClusterHealth, VoterHealth } from './admin/health.ts';
+export type { ClusterHealth, RoundTrip, VoterHealth } from './admin/health.ts';
 export type { LogLevelOptions, NodeLogLevel } from './admin/node-admin.ts';
 export type { JobRef } from './admin/queues/job-id.ts';
 export type { JobInfo, JobPage, JobQuery, JobState } from './admin/queues/job-list.ts';

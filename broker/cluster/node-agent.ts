@@ -21,6 +21,7 @@ import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { SettingDescription } from '../../proto/model/setting.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import { type Logger, type LogThreshold, logLevels } from '../../proto/runtime/logger.ts';
+import { DistanceCheck } from './distance-check.ts';
 import type { NodeReadiness } from './readiness.ts';
 
 interface LocalController {
@@ -54,10 +55,16 @@ export class NodeAgent {
   readonly settings: readonly SettingDescription[];
   readonly #options: NodeAgentOptions;
   readonly #peers: PeerClient;
+  readonly #distance: DistanceCheck;
 
   constructor(options: NodeAgentOptions) {
     this.#options = options;
     this.#peers = new PeerClient(options);
+    this.#distance = new DistanceCheck({
+      ...options,
+      roundTrips: options.endpoint.roundTrips,
+      isVoter: (node) => this.#image().voters.some(({ nodeId }) => nodeId === node),
+    });
     this.settings = options.config.described.map((setting) =>
       setting.name === 'log-level' ? followLevel(setting, options.logThreshold) : setting,
     );
@@ -107,6 +114,8 @@ export class NodeAgent {
       events: [],
       ...(eventsFrom !== undefined && controller?.readEvents(eventsFrom, eventsPerPage)),
       hidesNames: hideNames,
+      roundTrips: this.#options.endpoint.roundTrips.connected(),
+      shortTimeouts: this.#distance.shortTimeouts,
     };
   }
 

@@ -253,6 +253,9 @@ function toNodeStats(report: ReadTelemetryResponse): NodeStats {
     }),
     residentBytes,
     loopDelayUs,
+    roundTripsMs: Object.fromEntries(
+      report.roundTrips.map((each) => [each.peer, each.roundTripMs]),
+    ),
     producedBytes: traffic?.producedBytes ?? 0,
     producedRecords: traffic?.producedRecords ?? 0,
     fetchedBytes: traffic?.fetchedBytes ?? 0,

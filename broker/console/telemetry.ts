@@ -120,6 +120,7 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
     quarantinedLogs: node.maintenance()?.quarantinedLogs || undefined,
     backup: node.backupStatus(),
     metadataFork: node.cluster().fork,
+    roundTrips: node.roundTrips(),
     diskFreeBytes: node.maintenance()?.space.freeBytes,
   };
 }

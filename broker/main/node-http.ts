@@ -40,6 +40,7 @@ export interface NodeComponents {
   readonly readiness: NodeReadiness;
   readonly broker: BrokerRole | undefined;
   readonly controller: ControllerRole | undefined;
+  readonly roundTrips: LinkEndpoint['roundTrips'];
 }
 
 interface NodeHttpOptions extends NodeComponents {

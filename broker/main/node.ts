@@ -162,7 +162,8 @@ class NodeLifecycle {
     const peers = config.advertisedPeerListen ?? { host: peerListen.host, port: peerPort };
 
     const clusterIdCheck = new ClusterIdCheck({ nodeId, endpoint, quorum, logger });
-    const components = { nodeId, readiness, broker: this.#broker, controller: this.#controller };
+    const ownRoles = { broker: this.#broker, controller: this.#controller };
+    const components = { nodeId, readiness, ...ownRoles, roundTrips: endpoint.roundTrips };
     const configuredVoters = quorum.map((voter) => voter.nodeId);
     readiness.follow({ ...identity, ...components, configuredVoters, clusterIdCheck, logger });
     const scrape = this.#http.serve({ ...components, config, runtime, endpoint, access });

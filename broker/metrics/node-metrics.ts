@@ -33,6 +33,12 @@ export function nodeMetrics(node: NodeView, peers?: LagPeers): MetricsRegistry {
     Number(node.isReady()),
   );
   addQuorumGauges(registry, node);
+  registry.gauge(
+    'highwater_peer_round_trip_seconds',
+    "The network's round trip to each connected node: the shortest of the last few seconds.",
+    () =>
+      node.roundTrips().map(({ peer, roundTripMs }) => [{ peer: `${peer}` }, roundTripMs / 1_000]),
+  );
   addRepairGauge(registry, node);
   registry.gauge(
     'highwater_certificate_expiry_timestamp_seconds',

@@ -5,6 +5,7 @@ import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { RepairStatus } from '../../proto/model/repair.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
+import type { PeerRoundTrip, RoundTrips } from '../../proto/runtime/link.ts';
 import { TrafficStats } from '../api/traffic.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';
 import type { StatePools } from '../cluster/state-pools.ts';
@@ -29,6 +30,7 @@ export interface ObservedNode {
   /** Undefined on a broker-only node. */
   readonly controller?: ObservedController | undefined;
   readonly readiness?: NodeReadiness;
+  readonly roundTrips?: RoundTrips;
   readonly audit?: AuditLog;
   readonly certificates?: NodeCertificates | undefined;
 }
@@ -123,6 +125,7 @@ export interface NodeView {
   unresponsiveVoters(forMs: number): number;
   /** Whether the node is in contact with the controllers and receives metadata updates. */
   isInTouch(): boolean;
+  roundTrips(): readonly PeerRoundTrip[];
   /** Undefined if TLS is off. */
   certificateExpiresMs(): number | undefined;
 }
@@ -173,6 +176,7 @@ export function createNodeView(node: ObservedNode): NodeView {
     repairs: () => controller?.repairs.describe() ?? [],
     unresponsiveVoters: (forMs) => controller?.unresponsiveVoters(forMs) ?? 0,
     isInTouch: () => (broker ?? controller)?.isInTouch ?? false,
+    roundTrips: () => node.roundTrips?.connected() ?? [],
     certificateExpiresMs: () => certificates?.current.expiresMs,
   };
 }

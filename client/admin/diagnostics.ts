@@ -78,7 +78,7 @@ export class DiagnosticsCollector {
     const folder = `nodes/${nodeId}`;
     const ask = (parts: object = {}) =>
       describeNode(this.#context, { nodeId, ...parts }, this.#limits());
-    const { version, timeMs, notReadyReasons, logLevel, raft, knownNodes, hidesNames } =
+    const { version, timeMs, notReadyReasons, logLevel, raft, roundTrips, knownNodes, hidesNames } =
       await ask();
     const isReady = notReadyReasons.length === 0;
     const time = new Date(timeMs).toISOString();
@@ -90,6 +90,7 @@ export class DiagnosticsCollector {
       notReadyReasons,
       logLevel,
       raft,
+      roundTrips,
     });
     if (hidesNames)
       this.#missing.set(

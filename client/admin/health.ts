@@ -3,6 +3,7 @@
 import {
   adminService,
   type BackupStatus,
+  type DescribeNodeResponse,
   type HoldingQueue,
   type RepairStatus,
 } from '../../proto/generated/highwater/v1/admin.ts';
@@ -34,6 +35,16 @@ export interface VoterHealth extends VoterInfo {
   readonly status: 'up' | 'down' | 'unknown';
 }
 
+/** The network's delay from one node to another and back, without pauses and queueing at either end. */
+export interface RoundTrip {
+  /** The ID of the node that measured it. */
+  readonly from: number;
+  /** The ID of the other node. */
+  readonly to: number;
+  /** The shortest round trip of the last few seconds. */
+  readonly roundTripMs: number;
+}
+
 /** The result of {@link Admin.health}. */
 export interface ClusterHealth {
   /**
@@ -45,12 +56,14 @@ export interface ClusterHealth {
   readonly status: 'healthy' | 'degraded' | 'unavailable' | 'unknown';
   /** One sentence per problem. Empty if the cluster is healthy. */
   readonly problems: readonly string[];
-  /** Findings that do not affect the status: the state of automatic repair, empty brokers, quarantined logs, queues that delay retention, and held recovery points. */
+  /** Findings that do not affect the status: timeouts that are too short for the distance between nodes, the state of automatic repair, empty brokers, quarantined logs, queues that delay retention, and held recovery points. */
   readonly notes: readonly string[];
   /** Set if the cluster has a bucket. `ageMs` is the age of its newest recovery point, if it has one. */
   readonly backup?: { readonly ageMs: number | undefined } | undefined;
   /** The voters and learners. None is marked active if the status is `unknown`. */
   readonly voters: readonly VoterHealth[];
+  /** Two for each pair of nodes that are connected and respond. Empty if the status is `unknown`. */
+  readonly roundTrips: readonly RoundTrip[];
   /** The cluster's description, which may be out of date if the status is `unknown`. */
   readonly cluster: ClusterInfo;
 }
@@ -84,8 +97,8 @@ export async function checkHealth(
       'below min.insync.replicas, so acks=all writes are rejected',
     ),
   ];
-  const [votes, ...brokers] = await Promise.all([
-    voteProblems(context, { cluster, voters }, limits),
+  const [nodes, ...brokers] = await Promise.all([
+    askNodes(context, { cluster, voters }, limits),
     ...cluster.brokers.map((broker) => brokerProblems(context, broker, limits)),
   ]);
   outages.push(...brokers.flatMap((broker) => broker.outages ?? []));
@@ -101,17 +114,21 @@ export async function checkHealth(
     ),
     ...brokers.flatMap((broker) => broker.problems),
     ...cluster.brokers.flatMap(degradationProblems),
-    ...votes,
+    ...nodes.voteProblems,
     ...backupFindings.problems,
     ...restoreProblems(context),
   ];
   const notes = [
+    ...shortTimeoutNotes(nodes.descriptions),
     ...quorum.repairs.map(describeRepair),
     ...emptyBrokerNotes(cluster),
     ...new Set(brokers.flatMap((broker) => broker.notes ?? [])),
     ...backupFindings.notes,
   ];
-  const findings = { problems, notes, voters, cluster, ...(backup && { backup }) };
+  const roundTrips = nodes.descriptions.flatMap(({ nodeId: from, roundTrips: measured }) =>
+    measured.map(({ peer, roundTripMs }) => ({ from, to: peer, roundTripMs })),
+  );
+  const findings = { problems, notes, voters, roundTrips, cluster, ...(backup && { backup }) };
   if (outages.length > 0) return { status: 'unavailable', ...findings };
   return { status: problems.length > 0 ? 'degraded' : 'healthy', ...findings };
 }
@@ -154,6 +171,7 @@ function unknownHealth(cluster: ClusterInfo, timeoutMs: number): ClusterHealth {
       `The controller quorum did not respond within ${timeoutMs} ms. It needs ${Math.floor(nodes.length / 2) + 1} of the voters (${nodes.join(', ')}) to be up and connected.`,
     ],
     notes: [],
+    roundTrips: [],
     voters: cluster.voters.map((voter) => ({ ...voter, isActive: false, status: 'unknown' })),
     cluster,
   };
@@ -246,28 +264,44 @@ function degradationProblems({ nodeId, state, degraded, probationMs }: BrokerInf
   ];
 }
 
-/** Reports missing votes. A node that runs but does not vote knows best why, so it is asked. */
-async function voteProblems(
+/** Asks each running node about itself. One that does not vote knows best why. */
+async function askNodes(
   context: ClientContext,
   { cluster, voters }: Pick<ClusterHealth, 'cluster' | 'voters'>,
-  limits: RequestOptions,
-): Promise<string[]> {
+  limits: RequestOptions & { readonly timeoutMs: number },
+): Promise<{ voteProblems: string[]; descriptions: DescribeNodeResponse[] }> {
   const nodes = new Set([...voters, ...cluster.brokers].map(({ nodeId }) => nodeId));
-  const problems = Array.from(nodes, async (node) => {
+  const queries = Array.from(nodes, async (node) => {
     const voter = voters.find(({ nodeId }) => nodeId === node);
     const known = voter === undefined ? [] : voterProblems(voter);
     const broker = cluster.brokers.find(({ nodeId }) => nodeId === node);
     const isDown = broker?.state.startsWith('active') === false;
-    if (isDown || voter?.status === 'up' || voter?.hasLostStorage === true) return known;
-    const timeoutMs = Math.min(withDurations(limits).timeoutMs ?? voteQueryMs, voteQueryMs);
+    if (isDown || voter?.hasLostStorage === true) return { problems: known };
+    const timeoutMs = Math.min(limits.timeoutMs, voter?.status === 'down' ? voteQueryMs : Infinity);
     const own = await describeNode(
       context,
       { nodeId: validateNodeId(node) },
       { ...limits, timeoutMs },
     ).catch(ignoreUnavailable);
-    return own?.voteRepair === undefined ? known : [`Node ${node} has ${own.voteRepair}.`];
+    const repair = voter?.status === 'up' ? undefined : own?.voteRepair;
+    return { own, problems: repair === undefined ? known : [`Node ${node} has ${repair}.`] };
   });
-  return (await Promise.all(problems)).flat();
+  const results = await Promise.all(queries);
+  return {
+    voteProblems: results.flatMap(({ problems }) => problems),
+    descriptions: results.flatMap(({ own }) => own ?? []),
+  };
+}
+
+/**
+ * Gives the highest recommendation for each setting. These are not problems, because changing a
+ * setting takes a rolling restart, which waits for the cluster to be healthy.
+ */
+function shortTimeoutNotes(nodes: readonly DescribeNodeResponse[]): string[] {
+  const ascending = nodes
+    .flatMap(({ shortTimeouts }) => shortTimeouts)
+    .sort((a, b) => a.recommendedMs - b.recommendedMs);
+  return [...new Map(ascending.map(({ setting, reason }) => [setting, reason])).values()];
 }
 
 function voterProblems({ nodeId, status, hasLostStorage }: VoterHealth): string[] {

@@ -19,6 +19,7 @@ import {
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { RoundTripEstimate } from '../../proto/model/round-trip.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { type FailedAttempts, retry } from '../../proto/runtime/retry.ts';
@@ -72,6 +73,8 @@ export class GroupMembership {
   /** Send times of the unacknowledged heartbeats, oldest first. */
   #pendingHeartbeats: number[] = [];
   #heartbeatTimeoutMs = heartbeatTimeoutMs.min;
+  /** Tells the coordinator how long to wait for this member if its connection is reset. */
+  readonly #roundTrip = new RoundTripEstimate();
   /** Send time of the last message that the coordinator is known to have received. */
   #sessionRenewedMs: number;
   /**
@@ -279,7 +282,8 @@ export class GroupMembership {
       return;
     }
     this.#pendingHeartbeats.push(nowMs);
-    connection.stream?.send({ message: { kind: 'heartbeat', value: {} } });
+    const roundTripMs = Math.floor(this.#roundTrip.ms ?? 0);
+    connection.stream?.send({ message: { kind: 'heartbeat', value: { roundTripMs } } });
     const everyMs = Math.min(maxHeartbeatIntervalMs, this.#settings.sessionTimeoutMs / 4);
     this.#heartbeatTimer = clock.after(everyMs, () =>
       this.#sendHeartbeat(connection, nowMs + everyMs),
@@ -292,6 +296,7 @@ export class GroupMembership {
       if (sentMs === undefined) return;
       this.#sessionRenewedMs = Math.max(this.#sessionRenewedMs, sentMs);
       const tookMs = this.#context.runtime.clock.now() - sentMs;
+      this.#roundTrip.add(tookMs);
       this.#heartbeatTimeoutMs = Math.max(
         heartbeatTimeoutMs.min,
         Math.min(2 * tookMs, heartbeatTimeoutMs.max),

@@ -75,6 +75,8 @@ export interface NodeStats {
   };
   readonly residentBytes: number;
   readonly loopDelayUs: number;
+  /** The round trip to each connected node, by its ID. */
+  readonly roundTripsMs?: Readonly<Record<number, number>>;
   readonly producedBytes: number;
   readonly producedRecords: number;
   readonly fetchedBytes: number;

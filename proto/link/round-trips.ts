@@ -72,7 +72,7 @@ export class PeerRoundTrips implements RoundTrips {
   connected(): PeerRoundTrip[] {
     return [...this.#peers]
       .filter(([, { incarnationId }]) => this.#isConnected(incarnationId))
-      .map(([peer, { estimate }]) => ({ peer, roundTripMs: estimate.ms ?? 0 }))
+      .map(([peer, { estimate }]) => ({ peer, roundTripMs: Number(estimate.ms?.toFixed(2)) }))
       .sort((a, b) => a.peer - b.peer);
   }
 

@@ -144,7 +144,7 @@ const definitions = {
   'session-ms': define(
     ms(100, 600_000),
     2000,
-    'A broker that sends no heartbeat for this long is fenced.',
+    'A broker that sends no heartbeat for this long is fenced. Use at least eight times the round trip to the controllers.',
   ),
   'heartbeat-ms': define(
     ms(10, 60_000),
@@ -154,7 +154,7 @@ const definitions = {
   'election-ms': define(
     ms(50, 60_000),
     1000,
-    'Voters start an election if the active controller is silent for this long.',
+    'Voters start an election if the active controller is silent for this long, plus six round trips (at most as long again). Use at least three times the round trip between controllers.',
   ),
   'auto-degrade': define(
     oneOf('on', 'off'),

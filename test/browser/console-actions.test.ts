@@ -263,6 +263,11 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await expectText(page, '.page-head .pill', 'active');
   });
 
+  it('shows the round trips between nodes', async () => {
+    const page = await open('brokers');
+    await expectText(page, '[data-row="from-2"]', /^Node 2[\d.]+ m?s–[\d.]+ m?s$/);
+  });
+
   it('shows the progress of a reassignment', async () => {
     await client.admin.createTopic({ name: 'moving', assignment: [[1]] });
     await client.producer().send({ topic: 'moving', value: 'v' });

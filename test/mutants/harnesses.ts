@@ -157,6 +157,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectDistantLogWins(),
     (module) => module.expectResetsHarmless(module.oneVoter, 140, 3),
     (module) => module.expectResetsHarmless(module.threeVoters, 300, 12),
+    (module) => module.expectMemberKeepsPartitions(300),
   ]),
   {
     name: 'lease',

@@ -24,7 +24,8 @@ import {
 export type MemberRequest =
   | { readonly kind: 'join'; readonly group: string; readonly join: JoinRequest }
   | OwnedPartitions
-  | { readonly kind: 'heartbeat' | 'leave' };
+  | { readonly kind: 'heartbeat'; readonly roundTripMs?: number }
+  | { readonly kind: 'leave' };
 
 /** The partitions that the member owns after applying the assignment of `generation`. */
 interface OwnedPartitions {
@@ -65,6 +66,8 @@ export class MemberStream implements StreamSession<MemberRequest> {
   readonly #options: MemberStreamOptions;
   #membership: Membership | undefined;
   #canSend = true;
+  /** As the member last reported it. */
+  #roundTripMs = 0;
   #bufferedAssignment: MemberResponse | undefined;
   readonly #connection: MemberConnection;
 
@@ -73,6 +76,7 @@ export class MemberStream implements StreamSession<MemberRequest> {
     this.#options = options;
     this.#connection = {
       clientHost: options.clientHost,
+      roundTripMs: () => this.#roundTripMs,
       assign: (generation, assigned) => {
         const partitions = groupKeysByTopic(
           this.#options.metadata.image,
@@ -101,6 +105,7 @@ export class MemberStream implements StreamSession<MemberRequest> {
         membership.pendingReport = request;
         return this.#reportOwned(membership);
       case 'heartbeat':
+        this.#roundTripMs = request.roundTripMs ?? 0;
         this.#reportOwned(membership);
         return coordinator.heartbeat(group, memberId, () => {
           if (this.#membership === membership && this.#canSend) this.#send({ kind: 'heartbeat' });

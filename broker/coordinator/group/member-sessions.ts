@@ -20,6 +20,8 @@ import {
 export interface MemberConnection {
   /** The IP address that the member connects from, if known. */
   readonly clientHost?: string | undefined;
+  /** The round trip to the member, or 0 if it is unknown. */
+  roundTripMs?(): number;
   /** Sends the member's full assignment: each partition with the generation that assigned it. */
   assign(generation: number, partitions: ReadonlyMap<PartitionKey, number>): void;
   /** Closes the channel. No error means that the member's leave was committed. */
@@ -124,6 +126,7 @@ export class MemberSessions {
     if (session?.connection !== connection) return;
     session.connection = undefined;
     session.disconnectedMs = this.#host.clock.now();
+    session.roundTripMs = connection.roundTripMs?.();
   }
 
   /** Whether the member was loaded from the log and has not reached this coordinator. */

@@ -47,6 +47,7 @@ export function registerGroupService(router: MethodRouter, { groups }: BrokerApi
 function decodeMemberMessage({ message }: wire.MemberMessage): MemberRequest | undefined {
   if (message === undefined) return undefined;
   if (message.kind === 'owned') return { kind: 'owned', ...message.value };
+  if (message.kind === 'heartbeat') return { kind: 'heartbeat', ...message.value };
   if (message.kind !== 'hello') return { kind: message.kind };
   const { group, topics, topicPattern, sessionTimeoutMs, ...member } = message.value;
   const join = {

@@ -2,6 +2,7 @@
 
 import { eventKinds } from '../../../proto/model/events.ts';
 import type { BrokerInfo } from '../../admin/cluster-admin.ts';
+import type { RoundTrip } from '../../admin/health.ts';
 import {
   choiceOption,
   integerOption,
@@ -11,7 +12,7 @@ import {
 } from '../arguments.ts';
 import { type Command, exitCodes, UsageError } from '../command.ts';
 import { clusterOptions, withClient } from '../connection.ts';
-import type { Output } from '../output.ts';
+import type { Output, Row } from '../output.ts';
 import { warnIfStale } from '../progress.ts';
 
 export const clusterDescribeCommand: Command = {
@@ -59,10 +60,32 @@ export const clusterDescribeCommand: Command = {
         health.voters.map(({ nodeId, ...voter }) => ({ voter: nodeId, ...voter })),
       );
       if (!isKnown) return exitCodes.unreachable;
+      printRoundTrips(output, health.roundTrips);
       suggestSpread(output, brokers);
       return exitCodes.ok;
     }),
 };
+
+/** Prints a matrix, or with `--json` one line per direction. */
+function printRoundTrips(output: Output, roundTrips: readonly RoundTrip[]): void {
+  if (roundTrips.length === 0) return;
+  if (output.isJson)
+    return output.rows(
+      [],
+      roundTrips.map((each) => ({ ...each })),
+    );
+  const nodes = [...new Set(roundTrips.flatMap(({ from, to }) => [from, to]))].sort(
+    (a, b) => a - b,
+  );
+  const rows = nodes.map((node): Row => {
+    const cells = roundTrips
+      .filter(({ from }) => from === node)
+      .map(({ to, roundTripMs }) => [`to ${to}`, `${roundTripMs.toFixed(1)} ms`]);
+    return { roundTrip: `from ${node}`, ...Object.fromEntries(cells) };
+  });
+  output.print('');
+  output.rows(['roundTrip', ...nodes.map((node) => `to ${node}`)], rows);
+}
 
 /** A new broker gets replicas of new topics automatically, but of existing ones only on request. */
 function suggestSpread(output: Output, brokers: readonly BrokerInfo[]): void {

@@ -12,7 +12,8 @@ import { type Column, DataTable, numberColumn, settingColumns } from '../compone
 import { Action, currentFilter, Filter } from '../components/forms.tsx';
 import { Empty, Loaded, Page, Panel, Problem, Tile } from '../components/layout.tsx';
 import { formatRoles, NodePill } from '../components/node-cards.tsx';
-import { formatBytes, formatCount, formatKnown, plural } from '../core/format.ts';
+import { isReporting } from '../components/replica-bars.tsx';
+import { formatBytes, formatCount, formatDuration, formatKnown, plural } from '../core/format.ts';
 import { partitionProgress } from '../core/partition-health.ts';
 import { useResource } from '../requests.ts';
 import { href } from '../route.ts';
@@ -84,6 +85,7 @@ export function BrokersPage() {
           empty="No broker has registered."
         />
       </Panel>
+      {rows.length > 1 && <RoundTrips nodes={store.cluster.nodes} />}
       <Panel title="Reassignments">
         <Loaded resource={reassignments}>
           {(moves) => (
@@ -97,6 +99,25 @@ export function BrokersPage() {
         </Loaded>
       </Panel>
     </Page>
+  );
+}
+
+/** A dash marks two nodes without a link, and the row of a node that does not report. */
+function RoundTrips({ nodes }: { readonly nodes: readonly NodeRow[] }) {
+  const columns: Column<NodeRow>[] = [
+    { title: 'From', cell: ({ id }) => `Node ${id}` },
+    ...nodes.map(({ id }) =>
+      numberColumn<NodeRow>(
+        `To node ${id}`,
+        (node) => (isReporting(node.id) ? node.stats?.roundTripsMs?.[id] : undefined),
+        formatDuration,
+      ),
+    ),
+  ];
+  return (
+    <Panel title="Round trips between nodes">
+      <DataTable columns={columns} rows={nodes} rowKey={({ id }) => `from-${id}`} empty="" />
+    </Panel>
   );
 }
 

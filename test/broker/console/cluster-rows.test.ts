@@ -26,6 +26,7 @@ const report: ReadTelemetryResponse = {
     ready: true,
     coordinatorProblems: [],
     residentBytes: 0,
+    roundTrips: [],
     loopDelayUs: 0,
     traffic: undefined,
   },

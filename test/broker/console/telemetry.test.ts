@@ -10,6 +10,7 @@ const report: ReadTelemetryResponse = {
   ready: true,
   coordinatorProblems: [],
   residentBytes: 7,
+  roundTrips: [],
   loopDelayUs: 0,
   traffic: undefined,
   topics: [],

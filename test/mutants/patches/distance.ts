@@ -54,4 +54,16 @@ export const distanceMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'distance/fixed-member-grace',
+    rule: '6.11',
+    breaks: 'A distant consumer gets no more time to reconnect than a near one.',
+    patches: [
+      {
+        file: 'broker/coordinator/group/core/sessions.ts',
+        find: '+ reconnectMs(session.roundTripMs ?? 0)',
+        replace: '',
+      },
+    ],
+  },
 ];

@@ -1,7 +1,9 @@
 import { describe, expect, it } from 'vitest';
+import type { SimNode } from '../cluster/sim-node.ts';
 import {
   expectDistantLogWins,
   expectKillNoticed,
+  expectMemberKeepsPartitions,
   expectResetsHarmless,
   expectTransferSucceeds,
   expectUnrefusedDeathNoticed,
@@ -9,6 +11,7 @@ import {
   startDistant,
   threeVoters,
 } from './distant-nodes.ts';
+import { createScraper } from './setup.ts';
 
 describe('connection resets between healthy nodes', () => {
   it.each([
@@ -36,8 +39,11 @@ describe('a dead broker', () => {
 describe('a cluster with distant nodes', { tags: 'slow' }, () => {
   it('elects a distant replica that has the longest log', expectDistantLogWins);
 
-  it('transfers a busy partition through controllers that are 300 ms away', () =>
-    expectTransferSucceeds(300));
+  it('transfers a busy partition through controllers that are 350 ms away', () =>
+    expectTransferSucceeds(350));
+
+  it('keeps the partitions of a consumer that is reset 300 ms away', () =>
+    expectMemberKeepsPartitions(300));
 
   it('replaces a killed active controller at 300 ms, and fences no other broker', async () => {
     const { world, cluster, client, run, timeUntil, leader } = await startDistant(threeVoters, 300);
@@ -67,5 +73,51 @@ describe('a cluster with distant nodes', { tags: 'slow' }, () => {
     expect(world.reached.get('clean shutdown')).toBe(3);
     expect(world.reached.has('shutdown-timed-out')).toBe(false);
     expect(world.reached.has('shutdown-without-controller')).toBe(false);
+  });
+});
+
+describe('the distance between nodes', () => {
+  it('is shown by health and the metrics, also for a node without a broker', async () => {
+    const { world, cluster, client, run } = await startDistant(['controller', 'broker'], 80);
+    await world.time.advance(5_000);
+    const { roundTrips, notes } = await run(client.admin.health());
+    expect(roundTrips.map(({ from, to }) => [from, to])).toEqual([
+      [1, 2],
+      [2, 1],
+    ]);
+    for (const { roundTripMs } of roundTrips) expect(roundTripMs).toBeCloseTo(82, -1);
+    expect(notes).toEqual([]);
+    const [controller] = cluster.nodes as [SimNode];
+    const metric = await createScraper(world)(controller, 'peer_round_trip_seconds{peer="2"}');
+    expect(metric).toBeCloseTo(0.082, 2);
+  });
+
+  it('gets a warning with the values to use, until the timeouts support it', {
+    tags: 'slow',
+  }, async () => {
+    const { world, cluster, client, run, setRoundTrip } = await startDistant(threeVoters, 2);
+    const healthAt = async (roundTripMs: number) => {
+      for (const near of [1, 2]) setRoundTrip(near, 3, roundTripMs);
+      await world.time.advance(15_000);
+      return run(client.admin.health());
+    };
+    expect((await healthAt(200)).notes).toEqual([]);
+    expect(world.reached.has('timeout-too-short')).toBe(false);
+
+    const { status, notes } = await healthAt(340);
+    expect(status).toBe('healthy');
+    expect(notes).toEqual([
+      expect.stringMatching(/^election-ms is 1000, .* 3\d0 ms between .* to 1500 on every node/),
+      expect.stringMatching(/^session-ms is 2000, .* 3\d0 ms between .* to 3500 on every node/),
+    ]);
+    // Once for each setting on each node.
+    expect(world.reached.get('timeout-too-short')).toBe(6);
+
+    for (const node of cluster.nodes) {
+      node.overrides.set('session-ms', '3500').set('election-ms', '1500');
+      node.restart();
+      await world.time.advance(10_000);
+    }
+    expect(await healthAt(340)).toMatchObject({ status: 'healthy', notes: [] });
   });
 });

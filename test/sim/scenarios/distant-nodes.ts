@@ -136,3 +136,23 @@ export async function expectTransferSucceeds(roundTripMs: number): Promise<void>
     strictEqual(leader(), successor, `6.5 transfer ${index + 1} failed at ${roundTripMs} ms`);
   }
 }
+
+/** A distant consumer's connections are reset, and it takes five round trips to get new ones. */
+export async function expectMemberKeepsPartitions(roundTripMs: number): Promise<void> {
+  const { world, cluster, client, run } = await startDistant(['controller', 'broker'], 2);
+  cluster.network.set({ between: ['client', 'nodes'], roundTrip: roundTripMs });
+  await run(client.admin.createTopic({ name: 't', partitions: 1 }));
+  void client.consumer({ group: 'g', topics: ['t'] }).run(() => undefined);
+  await world.time.advance(8_000);
+  const before = await run(client.groups.describe('g'));
+  strictEqual(before.members.length, 1);
+
+  cluster.network.reset('client', 'nodes');
+  // The simulated client connects without the round trips of TLS and of HTTP/2's settings.
+  cluster.network.cut('client', 'nodes');
+  await world.time.advance(3 * roundTripMs);
+  cluster.network.healAll();
+  await world.time.advance(8_000);
+  const { generation } = await run(client.groups.describe('g'));
+  strictEqual(generation, before.generation, '6.11 a reset rebalanced the group');
+}

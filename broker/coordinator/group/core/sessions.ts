@@ -11,6 +11,7 @@
  * Kafka's members have no stream. Only their requests count, whatever happens to their connections.
  */
 import { limits } from '../../../../proto/model/limits.ts';
+import { reconnectMs } from '../../../../proto/model/round-trip.ts';
 import { currentMembers, type GroupState, type MemberWait } from './group-state.ts';
 
 export interface Session {
@@ -18,6 +19,8 @@ export interface Session {
   lastSeenMs: number;
   /** When the stream closed. Undefined while it is open, or if it was never opened here. */
   disconnectedMs: number | undefined;
+  /** The round trip of the stream that closed. */
+  roundTripMs?: number | undefined;
   /** Set while a Kafka member must rejoin or release partitions. Its heartbeats do not extend this. */
   release?: { sinceMs: number; readonly timeoutMs: number } | undefined;
   /** Set for a member that was loaded from the log. */
@@ -34,7 +37,7 @@ interface InheritedWait {
   lateMs: number | undefined;
 }
 
-/** How long a dynamic member has to reconnect after its stream closes. */
+/** How long a dynamic member has to reconnect after its stream closes, besides round trips. */
 export const reconnectGraceMs = 1_200;
 /**
  * The shortest silence before a keepalive close. The margin allows for a message crossing a ping.
@@ -59,7 +62,10 @@ export function sessionEndsAt(
   );
   if (session.disconnectedMs === undefined || member.instanceId) return end;
   if (session.disconnectedMs - session.lastSeenMs >= minKeepaliveSilenceMs) return end;
-  return Math.min(end, session.disconnectedMs + reconnectGraceMs);
+  return Math.min(
+    end,
+    session.disconnectedMs + reconnectGraceMs + reconnectMs(session.roundTripMs ?? 0),
+  );
 }
 
 export function expiredMembers(

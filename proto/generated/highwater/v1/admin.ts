@@ -2357,6 +2357,10 @@ export interface DescribeNodeResponse {
   readonly hidesNames: boolean;
   /** Set while this controller is halted by a fork of the metadata: the histories, their nodes and what to do. */
   readonly metadataFork?: string | undefined;
+  /** One for each node that has a link to this one. */
+  readonly roundTrips: readonly PeerRoundTrip[];
+  /** The node's timeouts that are too short for the distance to another node. */
+  readonly shortTimeouts: readonly ShortTimeout[];
 }
 
 export const DescribeNodeResponse = {
@@ -2375,6 +2379,8 @@ export const DescribeNodeResponse = {
     if (message.nextEvent !== undefined) writeVarint64(writer.uint32(96), 'uint64', message.nextEvent);
     if (message.hidesNames) writer.uint32(104).bool(message.hidesNames);
     if (message.metadataFork !== undefined) writer.uint32(162).string(message.metadataFork);
+    for (const item of message.roundTrips) PeerRoundTrip.write(item, writer.uint32(242).fork()).ldelim();
+    for (const item of message.shortTimeouts) ShortTimeout.write(item, writer.uint32(250).fork()).ldelim();
     return writer;
   },
   encode(message: DescribeNodeResponse): readonly Uint8Array[] {
@@ -2395,6 +2401,8 @@ export const DescribeNodeResponse = {
     let nextEvent_: number | undefined = undefined;
     let hidesNames_: boolean = false;
     let metadataFork_: string | undefined = undefined;
+    const roundTrips_: PeerRoundTrip[] = [];
+    const shortTimeouts_: ShortTimeout[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -2413,14 +2421,89 @@ export const DescribeNodeResponse = {
         case 96: nextEvent_ = readVarint64(reader, 'uint64', 'next_event'); break;
         case 104: hidesNames_ = reader.bool(); break;
         case 162: metadataFork_ = countValue(reader.string()); break;
+        case 242: checkListLimit(roundTrips_.length, 'round_trips'); roundTrips_.push(PeerRoundTrip.read(reader, beginNested(reader))); break;
+        case 250: checkListLimit(shortTimeouts_.length, 'short_timeouts'); shortTimeouts_.push(ShortTimeout.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { nodeId: nodeId_, version: version_, timeMs: timeMs_, notReadyReasons: notReadyReasons_, voteRepair: voteRepair_, logLevel: logLevel_, knownNodes: knownNodes_, raft: raft_, settings: settings_, metrics: metrics_, events: events_, nextEvent: nextEvent_, hidesNames: hidesNames_, metadataFork: metadataFork_ };
+    return { nodeId: nodeId_, version: version_, timeMs: timeMs_, notReadyReasons: notReadyReasons_, voteRepair: voteRepair_, logLevel: logLevel_, knownNodes: knownNodes_, raft: raft_, settings: settings_, metrics: metrics_, events: events_, nextEvent: nextEvent_, hidesNames: hidesNames_, metadataFork: metadataFork_, roundTrips: roundTrips_, shortTimeouts: shortTimeouts_ };
   },
   decode(bytes: Uint8Array): DescribeNodeResponse {
     return decodeMessage('DescribeNodeResponse', bytes, (reader) => DescribeNodeResponse.read(reader, reader.len));
+  },
+};
+
+/** The network's delay to another node and back, without pauses and queueing at either end. */
+export interface PeerRoundTrip {
+  readonly peer: NodeId;
+  readonly roundTripMs: number;
+}
+
+export const PeerRoundTrip = {
+  write(message: PeerRoundTrip, writer: Writer): Writer {
+    if (message.peer !== 0) writer.uint32(8).uint32(message.peer);
+    if (message.roundTripMs !== 0) writer.uint32(17).double(message.roundTripMs);
+    return writer;
+  },
+  encode(message: PeerRoundTrip): readonly Uint8Array[] {
+    return [PeerRoundTrip.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): PeerRoundTrip {
+    let peer_: NodeId = 0 as NodeId;
+    let roundTripMs_: number = 0;
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 8: peer_ = applyBrand(makeNodeId, reader.uint32(), 'peer'); break;
+        case 17: roundTripMs_ = reader.double(); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { peer: peer_, roundTripMs: roundTripMs_ };
+  },
+  decode(bytes: Uint8Array): PeerRoundTrip {
+    return decodeMessage('PeerRoundTrip', bytes, (reader) => PeerRoundTrip.read(reader, reader.len));
+  },
+};
+
+export interface ShortTimeout {
+  /** "session-ms" or "election-ms". */
+  readonly setting: string;
+  readonly recommendedMs: number;
+  /** What is wrong and what to do. */
+  readonly reason: string;
+}
+
+export const ShortTimeout = {
+  write(message: ShortTimeout, writer: Writer): Writer {
+    if (message.setting.length > 0) writer.uint32(10).string(message.setting);
+    if (message.recommendedMs !== 0) writer.uint32(16).uint32(message.recommendedMs);
+    if (message.reason.length > 0) writer.uint32(26).string(message.reason);
+    return writer;
+  },
+  encode(message: ShortTimeout): readonly Uint8Array[] {
+    return [ShortTimeout.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): ShortTimeout {
+    let setting_: string = '';
+    let recommendedMs_: number = 0;
+    let reason_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: setting_ = countValue(readName(reader, 'setting')); break;
+        case 16: recommendedMs_ = reader.uint32(); break;
+        case 26: reason_ = countValue(readName(reader, 'reason')); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { setting: setting_, recommendedMs: recommendedMs_, reason: reason_ };
+  },
+  decode(bytes: Uint8Array): ShortTimeout {
+    return decodeMessage('ShortTimeout', bytes, (reader) => ShortTimeout.read(reader, reader.len));
   },
 };
 

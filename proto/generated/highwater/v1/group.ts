@@ -243,24 +243,30 @@ export const MemberLeave = {
  * If replies stop, find the coordinator again. After a session timeout without a reply, treat all
  * partitions as lost. */
 export interface MemberHeartbeat {
+  /** The shortest time that a recent heartbeat took to be answered, or 0. If the stream breaks, the
+   * member has 1.2 s and six of these round trips to reconnect, within its session timeout. */
+  readonly roundTripMs: number;
 }
 
 export const MemberHeartbeat = {
   write(message: MemberHeartbeat, writer: Writer): Writer {
+    if (message.roundTripMs !== 0) writer.uint32(8).uint32(message.roundTripMs);
     return writer;
   },
   encode(message: MemberHeartbeat): readonly Uint8Array[] {
     return [MemberHeartbeat.write(message, Writer.create()).finish()];
   },
   read(reader: Reader, end: number): MemberHeartbeat {
+    let roundTripMs_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
+        case 8: roundTripMs_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return {  };
+    return { roundTripMs: roundTripMs_ };
   },
   decode(bytes: Uint8Array): MemberHeartbeat {
     return decodeMessage('MemberHeartbeat', bytes, (reader) => MemberHeartbeat.read(reader, reader.len));

@@ -40,6 +40,14 @@ describe('highwater cluster', () => {
     );
   });
 
+  test('describe shows the round trips between nodes, as a table and as JSON', { tags: 'slow' }, async () => {
+    await using cluster = await startCluster({ nodes: 2 });
+    const { out } = await runText(cluster.brokers, clusterDescribeCommand);
+    expect(out).toMatch(/\nROUND-TRIP +TO 1 +TO 2\nfrom 1 +- +[\d.]+ ms\nfrom 2 +[\d.]+ ms +-\n/);
+    const json = await runJson(cluster.brokers, clusterDescribeCommand);
+    expect(json.out).toMatch(/\n\{"from":1,"to":2,"roundTripMs":[\d.]+\}\n\{"from":2,"to":1,/);
+  });
+
   test('voters transfer prints the new active controller', { tags: 'slow' }, async () => {
     await using cluster = await startCluster({ nodes: 3 });
     const active = async (...words: readonly string[]) => {

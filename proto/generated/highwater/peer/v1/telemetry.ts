@@ -2,6 +2,7 @@
 import { type Reader, Writer, applyBrand, beginNested, beginPacked, checkEnd, checkListLimit, countValue, decodeMessage, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type PartitionNumber, type TopicId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type Offset, offset as makeOffset } from '../../../../model/offset.ts';
+import { PeerRoundTrip } from '../../../highwater/v1/admin.ts';
 
 export interface ReadTelemetryRequest {
 }
@@ -49,6 +50,7 @@ export interface ReadTelemetryResponse {
   /** The numbers of halted replicas and of quarantined logs, if there are any. */
   readonly haltedReplicas?: number | undefined;
   readonly quarantinedLogs?: number | undefined;
+  readonly roundTrips: readonly PeerRoundTrip[];
 }
 
 export const ReadTelemetryResponse = {
@@ -65,6 +67,7 @@ export const ReadTelemetryResponse = {
     if (message.metadataFork !== undefined) writer.uint32(162).string(message.metadataFork);
     if (message.haltedReplicas !== undefined) writer.uint32(240).uint32(message.haltedReplicas);
     if (message.quarantinedLogs !== undefined) writer.uint32(248).uint32(message.quarantinedLogs);
+    for (const item of message.roundTrips) PeerRoundTrip.write(item, writer.uint32(322).fork()).ldelim();
     return writer;
   },
   encode(message: ReadTelemetryResponse): readonly Uint8Array[] {
@@ -83,6 +86,7 @@ export const ReadTelemetryResponse = {
     let metadataFork_: string | undefined = undefined;
     let haltedReplicas_: number | undefined = undefined;
     let quarantinedLogs_: number | undefined = undefined;
+    const roundTrips_: PeerRoundTrip[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -98,11 +102,12 @@ export const ReadTelemetryResponse = {
         case 162: metadataFork_ = countValue(reader.string()); break;
         case 240: haltedReplicas_ = reader.uint32(); break;
         case 248: quarantinedLogs_ = reader.uint32(); break;
+        case 322: checkListLimit(roundTrips_.length, 'round_trips'); roundTrips_.push(PeerRoundTrip.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_ };
+    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_, roundTrips: roundTrips_ };
   },
   decode(bytes: Uint8Array): ReadTelemetryResponse {
     return decodeMessage('ReadTelemetryResponse', bytes, (reader) => ReadTelemetryResponse.read(reader, reader.len));
