@@ -24,7 +24,7 @@ import type { Ownership } from './ownership.ts';
 type BrokerBackupsOptions = LeaderBackupsOptions &
   Omit<BackupCoordinatorOptions, 'ownership' | 'signal'>;
 
-/** The time that a response may take after the coordinator has stopped waiting. */
+/** The time that a response may take after the coordinator has stopped waiting: one round trip. */
 const responseMs = 500;
 
 export class BrokerBackups implements BackupService {

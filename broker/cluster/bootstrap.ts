@@ -43,10 +43,10 @@ export interface BootstrapOptions {
   readonly initialFeatureLevel?: number | undefined;
 }
 
-/** A dial also takes a round trip, so any peer that can be dialled can respond within this time. */
+/** A first request may spend this on dialling. The link stays open, so its retry takes one round trip. */
 const requestTimeoutMs = defaultLinkTimings.dialMs;
 const retryMs = 50;
-/** Time for the last response to be sent before its link is closed. */
+/** Time for the last response to be written, not delivered: closing a link flushes it. */
 const lingerMs = 5;
 
 /** Resolves once the directory is formatted or the signal aborts. */

@@ -35,7 +35,9 @@ export interface ControllerClientOptions {
   readonly random: Random;
 }
 
+/** An attempt takes at most three round trips: its own, its commit's and that of the commit before. */
 const attemptTimeoutMs = 5_000;
+/** The controller's long poll of a second, and one round trip. */
 const eventPageTimeoutMs = 2_000;
 const backoff = { minMs: 50, maxMs: 50 };
 /** The error of an attempt that was not sent. It is shared, because thousands may wait for an election. */

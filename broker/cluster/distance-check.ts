@@ -9,7 +9,7 @@ interface DistanceCheckOptions {
   readonly config: Pick<NodeConfig, 'nodeId' | 'sessionMs' | 'electionMs'>;
   readonly roundTrips: RoundTrips;
   readonly logger: Logger;
-  isVoter(node: NodeId): boolean;
+  readonly isVoter: (node: NodeId) => boolean;
 }
 
 /** Each applies to a pair of nodes of which at least `voters` are voters. */

@@ -63,7 +63,10 @@ interface Update {
 
 /** The delay before trying the next controller, if the last one sent nothing. */
 const retryMs = 100;
-/** A stream that is behind and silent for this long is abandoned. */
+/**
+ * A stream that is behind and silent for this long is abandoned. A healthy one trails the heartbeat
+ * that revealed the gap by at most a round trip, and heartbeats keep a link open to every controller.
+ */
 const stallTimeoutMs = 1_000;
 
 export class MetadataFollower {

@@ -35,6 +35,7 @@ export interface NodeTelemetry {
   readonly report: ReadTelemetryResponse;
 }
 
+/** One round trip, or four on a new TLS link. A report that is late is only shown as old. */
 const timeoutMs = 2_000;
 
 export class PeerTelemetry {

@@ -56,7 +56,10 @@ interface RoleContext extends DirectoryIdentity {
   readonly stores: Stores;
 }
 
-/** At shutdown, streams end once all responses are sent. This limits the wait for slow readers. */
+/**
+ * At shutdown, streams end once all responses are sent. This limits the wait for slow readers, and has
+ * room for the one round trip that closing takes.
+ */
 const responseDrainMs = 1_000;
 const remoteStorageCheckMs = 2_000;
 

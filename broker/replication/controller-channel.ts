@@ -34,6 +34,7 @@ import type { ReplicaLog } from './replica-log.ts';
 
 /** How long a proposal waits for the lag in bytes, which only goes into the event journal. */
 const lagTimeoutMs = 50;
+/** May be shorter than a round trip, because a repeat skips a controller that has yet to respond. */
 const repeatIntervalMs = 250;
 /** Well below the size limit of a repeated protobuf field. */
 const maxReportsPerRequest = 5_000;

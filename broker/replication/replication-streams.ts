@@ -57,6 +57,7 @@ export function reassignmentPolicy(
   };
 }
 
+/** Counts from a failure, so it never cuts short a slow attempt. */
 const reconnectBackoff: BackoffPolicy = { minMs: 20, maxMs: 1_000 };
 
 interface LeaderConnection {

@@ -34,6 +34,7 @@ export interface ReachabilityMonitorOptions {
 
 /** Long enough for every controller to time out an unresponsive link between two checks. */
 const checkIntervalMs = 2_000;
+/** One round trip, on the link that Raft keeps open. */
 const queryTimeoutMs = 1_000;
 
 export class ReachabilityMonitor {

@@ -51,7 +51,10 @@ export interface VoterChangesOptions {
   readonly logger: Logger;
 }
 
-/** How long to wait for a new voter, a transfer target or the remaining voters to respond. */
+/**
+ * How long to wait for a new voter, a transfer target or the remaining voters to respond. It has
+ * room for a new TLS connection and a call at a round trip of 400 ms. A retry finds the link open.
+ */
 const responseTimeoutMs = 2_000;
 const pollMs = 20;
 

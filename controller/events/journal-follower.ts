@@ -29,7 +29,7 @@ const retryMs = 200;
 const firstRetryMs = 20;
 /** How often the leader checks whether it has become a standby. */
 const leaderCheckMs = 1_000;
-/** Must exceed the server's long-poll timeout. */
+/** The server's long poll of a second, and six round trips of 300 ms. */
 const readTimeoutMs = 3_000;
 const maxPageEvents = 500;
 

@@ -17,6 +17,9 @@ export const snapshotSizes: SnapshotSizes = {
 /**
  * Derives the timing from the `election-ms` setting. There are only five heartbeats per election
  * timeout, because they account for most of an idle node's CPU time.
+ *
+ * The core adds the measured round trip to its timeouts. The sizes are fixed: even at 300 ms they carry
+ * 13 MB of entries or 3 MB of a snapshot per second, far more than metadata changes by.
  */
 export function raftTiming(
   electionMs: number,

@@ -52,6 +52,7 @@ const minTimerMs = 100;
 const maxTimerMs = 1_000;
 /** The timer intervals between rounds while everything is blocked, which can last for days. */
 const blockedIntervals = 5;
+/** One round trip, on the link that carries the broker's heartbeats or a new one. The next round retries. */
 const measureTimeoutMs = 2_000;
 
 export class RepairMonitor implements MetadataWatcher {

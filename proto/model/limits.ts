@@ -186,7 +186,11 @@ export const limits = {
    * Partitions per replication frame; the rest go in the next. The header could fit twice as many.
    */
   maxLinkFrameEntries: 5_000,
-  /** Flow-control credit per link stream: bytes sent but not yet consumed by the receiver. */
+  /**
+   * Flow-control credit per link stream: bytes sent but not yet consumed by the receiver. It bounds
+   * memory, so it does not grow with distance. At least three quarters can be in flight, which is
+   * 150 MB/s at 80 ms and more than Linux's default socket buffers allow.
+   */
   linkStreamCreditBytes: 16 * MiB,
   /**
    * Unsent bytes across all streams of a link. Above this, the link is considered stuck and closed.

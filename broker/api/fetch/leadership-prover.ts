@@ -63,6 +63,7 @@ interface ProofRequest {
   wake?: () => void;
 }
 
+/** Long enough for a failover of the controller. A proof itself takes two round trips. */
 const proofTimeoutMs = 5_000;
 
 /** Shared, because one request may cancel thousands of proofs and stack traces are expensive. */

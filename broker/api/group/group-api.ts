@@ -136,6 +136,7 @@ export interface GroupDescription extends GroupRoster {
 }
 
 export const maxOffsetMetadataLength = 4_096;
+/** A decided transaction's marker is a few round trips away. After this wait, the client retries. */
 const markerWaitMs = 2_000;
 
 export class GroupApi {

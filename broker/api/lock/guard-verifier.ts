@@ -25,6 +25,7 @@ interface GuardVerifierOptions {
 /** About 20 MB with the longest names. An evicted floor costs one more verification. */
 const maxFloors = 50_000;
 const maxPendingVerifications = 10_000;
+/** Long enough for a failover of the coordinator. The call itself takes two round trips. */
 const verifyTimeoutMs = 5_000;
 
 export class GuardVerifier {

@@ -37,9 +37,12 @@ export type TopicLookup =
   | { readonly topic: TopicImage }
   | { readonly ref: TopicRef; readonly failure: Failure };
 
-/** How long a lookup of a missing topic may wait for the controllers. */
+/** How long a lookup of a missing topic may wait for the controllers, which takes about three round trips. */
 const controllerWaitMs = 2000;
-/** How long after losing a leader this broker expects its successors to be elected. */
+/**
+ * How long after losing a leader this broker expects its successors to be elected. Between distant
+ * nodes that can take longer, and the client then asks again after its own backoff.
+ */
 const failoverWaitMs = 1000;
 /** How long after one link of a crashed node has closed the others may stay open. */
 const linkCloseWaitMs = 100;

@@ -171,7 +171,7 @@ function onTimer(state: MembershipState, nowMs: number): MembershipEffect[] {
   return effects;
 }
 
-/** The heartbeat interval while no active controller is known. */
+/** The heartbeat interval while no active controller is known. Heartbeats may overlap in flight. */
 const discoveryIntervalMs = 50;
 /** The heartbeat interval during a controlled shutdown. Each heartbeat advances it by one step. */
 const shutdownIntervalMs = 100;

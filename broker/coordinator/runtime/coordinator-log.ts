@@ -41,6 +41,7 @@ export interface CoordinatorLog {
 /** Temporary conditions that can clear without a leader change. */
 export type AppendBlocker = 'NOT_ENOUGH_REPLICAS' | 'DISK_FULL' | 'OVERLOADED';
 
+/** An append takes one round trip. This outlasts the default wait for a dead follower to leave the ISR. */
 const appendTimeoutMs = 10_000;
 /** Bytes per read. Small, because a broker may be loading every coordinator at once. */
 const loadSliceBytes = 256 * 1024;

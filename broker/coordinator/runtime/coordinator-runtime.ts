@@ -93,6 +93,7 @@ export type AnyCoordinators = Pick<
 const maxListedRecords = 1_000;
 const timerMs = 200;
 const reloadDelayMs = 200;
+/** How long a request waits for a loading coordinator. Its client then retries, so a slow load fails nothing. */
 const maxLoadWaitMs = 2_000;
 const loadPollMs = 10;
 /** How long `find` waits for a newly created internal topic to appear in the metadata. */

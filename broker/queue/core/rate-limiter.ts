@@ -15,7 +15,10 @@ export interface RateShare extends QueueRate {
   readonly place: number;
 }
 
-/** A turn lasts at least this long, so that workers can use it despite the latency of their requests. */
+/**
+ * A turn lasts at least this long, so that workers can use it despite the latency of their requests.
+ * A longer one would allow larger bursts, so a lone worker that is farther away stays below the limit.
+ */
 const minTurnMs = 100;
 
 export class RateLimiter {

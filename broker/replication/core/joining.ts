@@ -14,7 +14,10 @@ import { lagMs } from './lag.ts';
 import { isSidelinedIn } from './metadata.ts';
 import type { Leader, PartitionState, Progress } from './state.ts';
 
-/** A follower keeps up if it trails the high watermark by less than this. Also the longest wait. */
+/**
+ * A follower keeps up if it trails the high watermark by less than this. Also the longest wait. A
+ * distant follower trails by only one round trip, because batches are pushed without waiting.
+ */
 export const joinWindowMs = 1_000;
 
 type Candidate = readonly [NodeId, Progress];

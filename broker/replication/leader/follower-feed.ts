@@ -46,6 +46,7 @@ export interface FollowerFeedOptions {
   onClosed(feed: FollowerFeed): void;
 }
 
+/** How long a new high watermark waits for batches to travel with. It waits for no response. */
 const maxWatermarkDelayMs = 25;
 /** A stream is busy if it has sent this many frames of batches within one interval. */
 const busy = { frames: 100, intervalMs: 2_000 };

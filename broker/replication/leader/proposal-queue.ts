@@ -36,6 +36,7 @@ export interface ControllerChannelOptions {
   readonly brokerEpoch: () => BrokerEpoch | undefined;
 }
 
+/** A proposal takes up to three round trips. One that times out is sent again, so this only paces retries. */
 export const requestTimeoutMs = 2_000;
 /** The delay between a failed request and reporting its proposals' outcome as unknown. */
 const retryMs = 50;

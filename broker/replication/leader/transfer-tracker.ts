@@ -11,7 +11,9 @@ import type { ReplicationStreams } from '../replication-streams.ts';
 
 /**
  * How long a leader blocks appends for its successor. It is shorter than the controller's timeout,
- * so that a transfer that cannot finish costs clients little.
+ * so that a transfer that cannot finish costs clients little. It has room for the three round trips of
+ * 300 ms that reporting to the controller and two commits take. A distant successor extends it (see
+ * `slowSuccessorMs`).
  */
 const transferTimeoutMs = 1_000;
 

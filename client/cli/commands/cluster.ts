@@ -80,7 +80,7 @@ function printRoundTrips(output: Output, roundTrips: readonly RoundTrip[]): void
   const rows = nodes.map((node): Row => {
     const cells = roundTrips
       .filter(({ from }) => from === node)
-      .map(({ to, roundTripMs }) => [`to ${to}`, `${roundTripMs.toFixed(1)} ms`]);
+      .map(({ to, roundTripMs }) => [`to ${to}`, `${roundTripMs.toFixed(1)} ms`] as const);
     return { roundTrip: `from ${node}`, ...Object.fromEntries(cells) };
   });
   output.print('');

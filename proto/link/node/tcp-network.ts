@@ -198,6 +198,12 @@ function allowsServerAuth({ ext_key_usage: uses }: tls.PeerCertificate): boolean
   return uses?.some((use) => serverAuthOids.includes(use));
 }
 
+/**
+ * Node abandons each address of a host but the last after this long. Its default of 250 ms would
+ * never reach a more distant peer whose last address does not work.
+ */
+const addressAttempts = { autoSelectFamily: true, autoSelectFamilyAttemptTimeout: 500 };
+
 function dial(
   options: TcpNetworkOptions,
   to: PeerAddress,
@@ -205,7 +211,7 @@ function dial(
   lookup: net.LookupFunction,
 ): Wire {
   const { clock, credentials } = options;
-  const target = { host: to.host, port: to.port, lookup, autoSelectFamily: true };
+  const target = { host: to.host, port: to.port, lookup, ...addressAttempts };
   const state = { remote: formatHostPort(to), isOpen: false };
   if (credentials === undefined) {
     let wire: TcpWire | undefined;

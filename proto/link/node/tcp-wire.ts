@@ -9,7 +9,7 @@ import type { Wire, WireCloseReason, WireHandlers } from '../wire.ts';
 const scratchBytes = 64 * 1024;
 /** Read size right after a large payload. Another is likely, so a small read minimizes copying. */
 const shortScratchBytes = 16 * 1024;
-/** How long a closing socket may take to flush its writes. */
+/** How long a closing socket may take to hand its writes to the kernel, which goes on sending them. */
 const lingerMs = 1_000;
 
 export class TcpWire implements Wire {

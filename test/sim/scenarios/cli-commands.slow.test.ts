@@ -425,11 +425,12 @@ describe('cluster drain during an election', () => {
     const { time, network } = world;
     const send = () => client.producer({ acks: 'all' }).send({ topic: 't', value: 'v' });
     await time.complete(send(), 5_000);
-    for (const follower of [3, 4]) {
-      network.cutBoth(nodeId(2), nodeId(follower));
-      network.setDelay(nodeId(1), nodeId(follower), { latencyMs: 700, jitterMs: 0 });
-    }
+    for (const follower of [3, 4]) network.cutBoth(nodeId(2), nodeId(follower));
     void send().catch(() => undefined);
+    await time.runUntil(() => world.reached.has('leadership-offered'), 10_000);
+    // The followers report too late. The election would allow for a delay that it had measured.
+    for (const follower of [3, 4])
+      network.setDelay(nodeId(1), nodeId(follower), { latencyMs: 700, jitterMs: 0 });
     await time.runUntil(() => leader() === undefined, 10_000);
     const { code } = await drain(2);
     await time.advance(1_000);

@@ -39,8 +39,8 @@ describe('a dead broker', () => {
 describe('a cluster with distant nodes', { tags: 'slow' }, () => {
   it('elects a distant replica that has the longest log', expectDistantLogWins);
 
-  it('transfers a busy partition through controllers that are 350 ms away', () =>
-    expectTransferSucceeds(350));
+  it('transfers a busy partition through controllers that are 300 ms away', () =>
+    expectTransferSucceeds(300));
 
   it('keeps the partitions of a consumer that is reset 300 ms away', () =>
     expectMemberKeepsPartitions(300));

@@ -109,12 +109,12 @@ export async function expectDistantLogWins(): Promise<void> {
   strictEqual(leader(), 3, '6.5 the election did not wait for the longer log');
 }
 
-/** Two neighbours hand over a busy partition, through a quorum that is far from both. */
+/** Two brokers hand over a busy partition, through a quorum that is farther from both. */
 export async function expectTransferSucceeds(roundTripMs: number): Promise<void> {
   const roles = ['controller', 'controller', 'controller', 'broker', 'broker'] as const;
   const scene = await startDistant(roles, roundTripMs);
   const { world, client, run, leader } = scene;
-  scene.setRoundTrip(4, 5, 2);
+  scene.setRoundTrip(4, 5, 150);
   await run(client.admin.createTopic({ name: 't', assignment: [[4, 5]] }));
   const producer = client.producer({ acks: 'leader' });
   const write = (): void => {

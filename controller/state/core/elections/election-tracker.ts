@@ -46,6 +46,8 @@ import {
   preferenceOrder,
 } from './successor.ts';
 
+// The short grace periods below are extended by `travelMs`. Those of many seconds dwarf any distance.
+
 /** How often every open election is re-evaluated. */
 const evaluationIntervalMs = 1_000;
 /**

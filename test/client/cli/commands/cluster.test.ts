@@ -40,7 +40,9 @@ describe('highwater cluster', () => {
     );
   });
 
-  test('describe shows the round trips between nodes, as a table and as JSON', { tags: 'slow' }, async () => {
+  test('describe shows the round trips between nodes, as a table and as JSON', {
+    tags: 'slow',
+  }, async () => {
     await using cluster = await startCluster({ nodes: 2 });
     const { out } = await runText(cluster.brokers, clusterDescribeCommand);
     expect(out).toMatch(/\nROUND-TRIP +TO 1 +TO 2\nfrom 1 +- +[\d.]+ ms\nfrom 2 +[\d.]+ ms +-\n/);
