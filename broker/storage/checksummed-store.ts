@@ -101,7 +101,8 @@ export class ChecksummedStore implements KeyValueStore {
     const hasUnreadable = [...saved.values()].includes(undefined);
     return [...this.#unsaved]
       .filter((id) => saved.get(id) !== undefined || !hasUnreadable)
-      .map(parseGroupId);
+      .map(parseGroupId)
+      .filter(({ table }) => this.#tables.has(table));
   }
 
   /** Applies a change to its group's checksum. Returns what to call once the store shows it. */

@@ -6,7 +6,7 @@
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { epochAt } from '../core/epoch-history.ts';
-import { logName } from '../log-key.ts';
+import { decodeLogKey, logKeyBytes, logName } from '../log-key.ts';
 import type { LogMetadata } from '../log-metadata.ts';
 import { mayContainValidBatch } from '../recovery/tail-verdict.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
@@ -52,6 +52,16 @@ export async function verifyLogs(
     onProgress,
     signal,
   };
+  for (const { table, prefix } of keys === undefined ? directory.damagedRows() : []) {
+    const log = prefix.length === logKeyBytes ? logName(decodeLogKey(prefix)) : '';
+    const reason = `rows of the table ${table} fail their checksum`;
+    state.faults.push({
+      log,
+      file: `${directory.path}/meta/data.mdb`,
+      position: undefined,
+      reason,
+    });
+  }
   const active = new Set(directory.store.activeKeys().map(logName));
   for (const key of keys ?? [...directory.store.keys(), ...(await strayLogs(directory))]) {
     if (signal?.aborted === true) break;

@@ -9,6 +9,7 @@ import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
+import { ChecksummedStore, checksumTable, type RowGroup } from '../checksummed-store.ts';
 import {
   checkDirectoryFormat,
   type DirectoryIdentity,
@@ -35,6 +36,8 @@ export interface OfflineDirectory {
   readonly identity: DirectoryIdentity | undefined;
   readonly handles: HandlePool;
   readonly store: LogStore;
+  /** The rows of the logs' tables that fail their checksum. */
+  damagedRows(): readonly RowGroup[];
   readonly indexes: IndexStore;
   /** The result of redoing the journal. Undefined after a clean shutdown. */
   readonly redo: RedoResult | undefined;
@@ -60,7 +63,10 @@ export async function withOfflineDirectory<Result>(
   await using _lock = onScopeExit(() => lock.release());
   const identity = await readIdentity(fs, path);
   const cleanShutdown = await readShutdownMarker(fs, path);
-  const meta = await ports.stores.open(`${path}/meta`, { durability: 'synced', tables: logTables });
+  const meta = await ports.stores.open(`${path}/meta`, {
+    durability: 'synced',
+    tables: [...logTables, checksumTable],
+  });
   await using _meta = onScopeExit(() => meta.close());
   const index = await openIndexStore(ports.stores, `${path}/index`);
   await using _index = onScopeExit(() => index.close());
@@ -75,7 +81,8 @@ export async function withOfflineDirectory<Result>(
       cleanShutdown === undefined
         ? await redoDirectoryJournal(path, store, { fs: files, handles })
         : undefined;
-    return await inspect({ fs: files, path, identity, handles, store, indexes, redo });
+    const damagedRows = () => new ChecksummedStore(meta, logTables).damaged;
+    return await inspect({ fs: files, path, identity, handles, store, damagedRows, indexes, redo });
   } finally {
     watchdog.close();
     await handles.close();

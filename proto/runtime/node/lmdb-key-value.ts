@@ -303,8 +303,9 @@ async function checkFile(directory: string, tables: readonly string[]): Promise<
   const path = join(directory, dataFile);
   const { tables: found, isUsable } = readDataFile(path);
   // A table with a damaged name would look empty.
-  const hasUnknown = found.some((name) => !tables.includes(name));
-  if (hasUnknown && tables.some((name) => !found.includes(name))) throw corruptDataFile(path);
+  const unknown = found.filter((name) => !tables.includes(name)).map(({ length }) => length);
+  if (tables.some((name) => !found.includes(name) && unknown.includes(name.length)))
+    throw corruptDataFile(path);
   if (!isUsable) await replaceFile(directory, found);
 }
 

@@ -7,6 +7,8 @@ import type { Command } from '../../../../client/cli/command.ts';
 import { runCommand } from '../../../../client/cli/command-line.ts';
 import { consumeCommand } from '../../../../client/cli/commands/consume.ts';
 import { connect } from '../../../../client/connect.ts';
+import { lmdbKeyValueOpener } from '../../../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { startSingleNode } from '../../main/single-node.ts';
 
 /** Creates a stopped node whose only log holds a record and a tombstone. */
@@ -82,6 +84,18 @@ describe('highwater log', () => {
       position: 0,
     });
     expect(corrupted.code).toBe(4);
+  });
+
+  it('verify reports a row that has vanished from the store', { tags: 'slow' }, async () => {
+    const { data } = await stoppedWithRecords();
+    const options = { durability: 'synced', tables: ['log-producers'] } as const;
+    const store = await lmdbKeyValueOpener({ clock: nodeClock }).open(join(data, 'meta'), options);
+    const rows = [...store.range('log-producers', {})];
+    await store.commit(rows.map(({ key }) => ({ table: 'log-producers', key, value: undefined })));
+    await store.close();
+    const { code, output } = await run(logVerifyCommand, '--data', data);
+    expect(output).toContain('rows of the table log-producers fail their checksum');
+    expect(code).toBe(4);
   });
 
   it('verify and node start-up both tolerate a corrupt index store', { tags: 'slow' }, async () => {
