@@ -2,7 +2,7 @@
  * The cluster on which damage is tried. Node 1, the one to be damaged, is a broker and a voter. Node
  * 2 is a broker with the other copy of its logs, and nodes 3 and 4 are the other voters.
  */
-import { cpSync, rmSync } from 'node:fs';
+import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
@@ -74,9 +74,22 @@ export class DamageCluster {
     return connect({ brokers: [1, 2].map((id) => this.#address(id, 0)), connectTimeoutMs: 60_000 });
   }
 
-  /** Copies all data directories. No node in this process can start a write meanwhile. */
+  /**
+   * Copies all data directories as of one moment. The nodes in this process can start no write
+   * meanwhile, so the copy is repeated only until those in flight have finished.
+   */
   save(name: string): void {
-    cpSync(join(this.root, 'live'), join(this.root, name), { recursive: true });
+    const [live, copy] = [join(this.root, 'live'), join(this.root, name)];
+    for (;;) {
+      const before = describeFiles(live);
+      rmSync(copy, { recursive: true, force: true });
+      try {
+        cpSync(live, copy, { recursive: true });
+      } catch (caught) {
+        if (describeFiles(live) === before) throw caught;
+      }
+      if (describeFiles(live) === before) return;
+    }
   }
 
   restore(name: string): void {
@@ -103,4 +116,10 @@ export class DamageCluster {
       ['scrub-bytes-per-second', '1000000000'],
     ]);
   }
+}
+
+function describeFiles(folder: string): string {
+  return readdirSync(folder, { recursive: true, encoding: 'utf8' })
+    .map((name) => `${name} ${statSync(join(folder, name), { throwIfNoEntry: false })?.mtimeMs}`)
+    .join();
 }
