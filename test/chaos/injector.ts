@@ -14,6 +14,7 @@ import {
   spread,
   transferController,
 } from './faults/admin-faults.ts';
+import { jumpClock } from './faults/clock-faults.ts';
 import {
   corruptJournal,
   corruptLiveSegment,
@@ -21,8 +22,9 @@ import {
   replaceDisk,
   tearLogTails,
 } from './faults/corruption-faults.ts';
-import { failingDisk, fullDisk, slowDisk } from './faults/disk-faults.ts';
+import { failingDisk, failingFlush, fullDisk, slowDisk } from './faults/disk-faults.ts';
 import { type Fault, type FaultStats, waitUntilHealthy } from './faults/fault.ts';
+import { damageFiles } from './faults/file-faults.ts';
 import { bridge, deafen, isolate, mute, slowLinks } from './faults/network-faults.ts';
 import {
   hang,
@@ -63,6 +65,9 @@ export const faults: Readonly<Record<string, Fault>> = {
   spread: { weight: 1, run: spread },
   alter: { weight: 1, run: alter },
   'remove-broker': { weight: 1, needsHealthyCluster: true, run: removeBroker },
+  'damage-files': { weight: 3, needsHealthyCluster: true, run: damageFiles },
+  'failing-flush': { weight: 1, needsHealthyCluster: true, run: failingFlush },
+  'clock-jump': { weight: 2, needsHealthyCluster: true, run: jumpClock },
 };
 
 /**
@@ -95,21 +100,28 @@ export interface InjectionReport {
 }
 
 const maxFaultMs = 3_000;
+/** Only the chaos run tries these on real processes, so no seed's mix may leave them out of a long run. */
+const requiredFaults = ['outage', 'damage-files', 'failing-flush', 'clock-jump'];
 
 /** Injects faults until time runs out. About half start before the cluster has recovered. */
 export async function injectFaults(options: InjectionOptions): Promise<InjectionReport> {
   const { client, cluster, random, log } = options;
   const counts = new Map<string, number>();
-  const stats: FaultStats = { kills: 0, diskExits: 0, diskOperationsHit: 0, filesCorrupted: 0 };
+  const stats: FaultStats = {
+    kills: 0,
+    diskExits: 0,
+    diskOperationsHit: 0,
+    filesCorrupted: 0,
+    reached: new Map(),
+  };
   const bag = options.only ?? chooseFaultMix(random.fork('swarm'));
   log(`fault mix: ${[...new Set(bag)].join(', ')}`);
   const end = performance.now() + options.minutes * 60_000;
-  // Automatic repair is a feature under test, so no seed's mix may leave it out of a long run.
-  const repairDueMs = performance.now() + 120_000;
+  const dueMs = performance.now() + 120_000;
   while (performance.now() < end) {
-    const isRepairDue =
-      options.only === undefined && !counts.has('outage') && performance.now() > repairDueMs;
-    const name = isRepairDue ? 'outage' : oneOf(random, bag);
+    const isDue = options.only === undefined && performance.now() > dueMs;
+    const missed = isDue ? requiredFaults.find((name) => !counts.has(name)) : undefined;
+    const name = missed ?? oneOf(random, bag);
     const fault = faults[name];
     if (fault === undefined) throw new Error(`unknown fault "${name}"`);
     const context = {

@@ -53,6 +53,13 @@ function formatReport(
     `seed ${seed}: ${ok} acknowledged (${rate} %), ${fail} rejected, ${info} indeterminate; ${report.recordsRead} read`,
     `  ${[...counts.values()].reduce((sum, count) => sum + count, 0)} faults: ${times.map(([name, count]) => `${name} ${count}`).join(', ')}`,
     `  ${stats.kills} kills, ${stats.diskExits} exits on disk errors, ${stats.diskOperationsHit} disk operations delayed or failed, ${stats.filesCorrupted} files corrupted`,
+    ...(stats.reached.size === 0
+      ? []
+      : [
+          `  reached: ${Array.from(stats.reached, (entry) => entry.join(' '))
+            .sort()
+            .join(', ')}`,
+        ]),
     ...summaries.map((summary) => `  ${summary}`),
     ...(violations.length === 0 ? ['  no lost, duplicated, reordered or phantom records'] : []),
     ...summarizeViolations(violations).map((line) => `  ${line}`),

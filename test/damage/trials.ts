@@ -5,7 +5,12 @@ import { until } from '../../broker/testing/cluster-view.ts';
 import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import type { Client } from '../../client/index.ts';
 import { oneOf } from '../fuzz/random.ts';
-import { type DamageKind, damageRandomFile, type FileDamage } from '../support/file-damage.ts';
+import {
+  type DamageKind,
+  damageRandomFile,
+  type FileDamage,
+  findRefusal,
+} from '../support/file-damage.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import type { DamageCluster } from './damage-cluster.ts';
 
@@ -157,12 +162,9 @@ async function judge(
 
 async function judgeRefusal(victim: ProcessNode, { file }: FileDamage) {
   const code = await victim.ended;
-  const output = victim.log.join('');
-  const message = output.split('\n').findLast((line) => line.includes('damaged-storage.md')) ?? '';
-  const [named = ''] = file.split('/');
-  if (code !== 1 || !message.includes(join(victim.data, named)))
-    throw new Error(`exited without naming the file and the fix: ${victim.crashes.join()}`);
-  return { outcome: 'refused', evidence: /node-1\/([^.]|\.\S)*/.exec(message)?.[0] ?? '' } as const;
+  const evidence = findRefusal(victim.log.join(''), victim.data, file);
+  if (code === 1 && evidence !== undefined) return { outcome: 'refused', evidence } as const;
+  throw new Error(`exited without naming the file and the fix: ${victim.crashes.join()}`);
 }
 
 /** Reads a topic while node 1 leads all of it. A read may fail or cause a repair, but never be wrong. */

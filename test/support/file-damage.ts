@@ -112,6 +112,15 @@ export function damageRandomFile(
   throw new Error(`none of ${kinds.join(', ')} applies to a file in ${join(data, prefix)}`);
 }
 
+/** Finds the error with which a node refused to start, if it names the damaged file or its folder, and the guide. */
+export function findRefusal(output: string, data: string, file: string): string | undefined {
+  const path = join(data, file.split('/')[0] ?? '');
+  const line = output
+    .split('\n')
+    .findLast((text) => text.includes('damaged-storage.md') && text.includes(path));
+  return line?.slice(line.indexOf(path) + data.length + 1).split('. ')[0];
+}
+
 /** Favours the stores and the segments, where the most can go wrong. Skips empty files. */
 function pickFile(data: string, random: FuzzRandom, prefix = ''): string {
   const files = readdirSync(data, { recursive: true, withFileTypes: true })

@@ -1,5 +1,6 @@
 /** Faults that make a disk temporarily slow, full or failing. Flushed data stays intact. */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { until } from '../../../broker/testing/cluster-view.ts';
 import { oneOf } from '../../fuzz/random.ts';
 import {
   type DiskFaults,
@@ -7,7 +8,8 @@ import {
   setDiskFaults,
   takeHits,
 } from '../disk/faulty-disk.ts';
-import type { FaultContext } from './fault.ts';
+import { type FaultContext, reach, recoveryTimeoutMs } from './fault.ts';
+import { killHard } from './process-faults.ts';
 
 const operations: readonly DiskOperation[] = ['read', 'write', 'sync', 'commit'];
 /** Time allowed for a node to exit after EIO. A later exit is missed, and the node stays down. */
@@ -50,6 +52,28 @@ export async function failingDisk(context: FaultContext): Promise<void> {
   if (!hasExited) return;
   stats.diskExits++;
   cluster.network.reset(node.id, 'nodes');
+  node.start();
+}
+
+/** Fails the flushes of logs, or the commits of the stores, until the node exits, as it must (rule B5.2). */
+export async function failingFlush(context: FaultContext): Promise<void> {
+  const { cluster, random, stats } = context;
+  const node = cluster.node(context.node);
+  const operation = oneOf(random, ['sync', 'commit'] as const);
+  await node.ready(recoveryTimeoutMs);
+  setDiskFaults(node.data, { failing: [operation] });
+  // A node that hosts no busy replica may flush nothing.
+  await Promise.race([node.ended, sleep(2 * exitTimeoutMs, undefined, { ref: false })]);
+  setDiskFaults(node.data, {});
+  await sleep(lateHitMs);
+  const hits = takeHits(node.data);
+  if (hits === 0) return;
+  const isRunning = () => Promise.resolve(node.isRunning);
+  await until(isRunning, (runs) => !runs, `node ${node.id} to exit after a failed ${operation}`);
+  stats.diskOperationsHit += hits;
+  stats.diskExits++;
+  reach(stats, `failed ${operation}`);
+  await killHard(context, node.id);
   node.start();
 }
 

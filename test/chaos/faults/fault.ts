@@ -25,6 +25,12 @@ export interface FaultStats {
   diskOperationsHit: number;
   /** Files corrupted, truncated or deleted. */
   filesCorrupted: number;
+  /** How often each variant of a fault took effect. */
+  readonly reached: Map<string, number>;
+}
+
+export function reach({ reached }: FaultStats, variant: string): void {
+  reached.set(variant, (reached.get(variant) ?? 0) + 1);
 }
 
 export interface Fault {

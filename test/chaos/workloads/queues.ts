@@ -6,6 +6,7 @@ import { fileURLToPath } from 'node:url';
 import type { ReadRecord } from '../../../client/index.ts';
 import { deadLetterHeaderPrefix } from '../../../proto/model/delivery.ts';
 import { bundleProgram } from '../../support/bundle-program.ts';
+import { wasClockAhead } from '../faults/clock-faults.ts';
 import {
   createWorkloadTopic,
   type RunningWorkload,
@@ -20,6 +21,7 @@ const queue = 'workers';
 const topic = 'jobs';
 const deadLetter = 'jobs.failed';
 const workerCount = 3;
+const maxDelayMs = 1_000;
 const keyCount = 40;
 const lockMs = 2_000;
 const disturbanceIntervalMs = 7_000;
@@ -90,7 +92,7 @@ class QueueWorkload implements RunningWorkload {
         ...this.#violations,
         ...activity.violations,
         ...undrained,
-        ...auditQueue(log, this.#events, dead),
+        ...auditQueue(log, this.#events.filter(isByCorrectClock), dead),
       ],
     };
   }
@@ -103,7 +105,7 @@ class QueueWorkload implements RunningWorkload {
         topic,
         key: `key-${random.below(keyCount)}`,
         value: unusualTasks[random.below(100)] ?? 'succeed',
-        ...(random.below(20) === 0 && { deliverAt: Date.now() + random.below(1_000) }),
+        ...(random.below(20) === 0 && { deliverAt: Date.now() + random.below(maxDelayMs) }),
       }));
       // The audit takes its jobs from the final log, so a failed send needs no record.
       await producer.sendBatch(jobs).then(
@@ -146,4 +148,9 @@ function originOf(letter: ReadRecord): string {
   return ['partition', 'offset']
     .map((name) => letter.header(deadLetterHeaderPrefix + name)?.toString())
     .join('@');
+}
+
+/** A job is due by the clock of its leader, so one that is ahead may deliver it early. */
+function isByCorrectClock({ kind, atMs }: QueueEvent): boolean {
+  return kind !== 'early' || !wasClockAhead(atMs, 2 * maxDelayMs);
 }
