@@ -83,6 +83,9 @@ export class ReplicaRepair {
     // damage.
     const logStartOffset = await log.deleteRecords(log.logStartOffset);
     const { damage } = log;
+    // Only the metadata of such a log was lost. Its records are still copies until it has caught up.
+    if (isCompacted && damage !== undefined && !holdsDamage(log) && log.verifiedEpoch === undefined)
+      await truncateWithCopy(log, logStartOffset);
     if (isCompacted || damage === undefined || damage.at <= logStartOffset) {
       // With the old epoch, a partial refill would beat a complete log in an unclean election.
       await log.setVerifiedEpoch(undefined);
@@ -206,6 +209,11 @@ export class RepairTracker {
  */
 async function acceptLoss(log: PartitionLog, at: Offset): Promise<void> {
   await log.markDamage(at);
+  await truncateWithCopy(log, at);
+}
+
+/** Does nothing if the disk has no space for the copy. */
+async function truncateWithCopy(log: PartitionLog, at: Offset): Promise<void> {
   await log.truncateTo(at, { keepCopy: true }).catch((error: unknown) => {
     if (!(error instanceof FileSystemError && error.isFull)) throw error;
   });

@@ -38,6 +38,26 @@ describe('a broker whose row of an aborted transaction has a damaged key', () =>
   it('still hides the aborted records', expectAbortRebuilt);
 });
 
+describe('a compacted log whose row is gone', () => {
+  it('is saved before it is copied again', async () => {
+    const scene = await lostLogScene(2);
+    const { time, client, cluster, run, first, second } = scene;
+    const config = { 'cleanup.policy': 'compact' } as const;
+    await run(client.admin.createTopic({ name: 't', assignment: [[second.id, first.id]], config }));
+    await run(client.producer({ acks: 'all' }).send({ topic: 't', key: 'k', value: 'precious' }));
+    await scene.stop(first);
+    await losses['a missing row'](scene);
+    first.start();
+    await time.advance(5_000);
+    expect(cluster.isFullyReplicated).toBe(true);
+    const names = await first.disk.mount().list('/data/kept');
+    const copies = names.map((name) =>
+      Buffer.from(first.disk.file(`/data/kept/${name}`).content()),
+    );
+    expect(copies.join()).toContain('precious');
+  });
+});
+
 describe('a replica with committed records that its leader lacks', () => {
   it('is reported as halted, and then as quarantined once the guide is followed', async () => {
     const scene = await lostLogScene(2);
