@@ -83,7 +83,9 @@ export class RepairAttempt {
     for (const range of (await this.#survey(suspected)).toReversed()) {
       const rest = await this.#splice(range);
       if (rest === undefined) continue;
-      unrepaired.unshift(rest);
+      unrepaired.unshift(
+        (await this.#leadsNowhere(rest)) ? { ...rest, obstacle: 'not-on-leader' } : rest,
+      );
       this.#completeFrom = Math.max(this.#completeFrom, rest.to);
     }
     if (this.#isCompacted && !wasCompacted) return this.run(suspected);
@@ -114,6 +116,21 @@ export class RepairAttempt {
     }
     if (this.#isCompacted) this.#completeFrom = completeFrom;
     return ranges;
+  }
+
+  /**
+   * Whether the leader lacks what follows the range. Recovery can take misplaced batches for the rest
+   * of the log, and no copy would ever fit before those.
+   */
+  async #leadsNowhere({ to, obstacle }: UnrepairedRange): Promise<boolean> {
+    const { leader, nodes } = this.#peers;
+    const source = nodes.find((node) => node === leader);
+    if (source === undefined || obstacle !== 'unusable' || !this.#log.damage?.isRepairable)
+      return false;
+    const from = offset(Math.min(to, this.#log.logEndOffset - 1));
+    const replies = new Map<NodeId, CopyReply>();
+    await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
+    return replies.get(source)?.status === 'absent';
   }
 
   /** Fills a range from its start, each piece from any replica. Returns what is left of it. */

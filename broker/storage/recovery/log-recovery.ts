@@ -81,9 +81,10 @@ export async function recoverLog(
   const isComplete = isReachable && !lostVerified;
   const isKnownGood = isComplete && !input.isJournalDamaged;
   const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
-  const mayRepair = isReachable && !input.isJournalDamaged && context.store.repairsBatches();
-  if (verdict === 'damaged' && mayRepair) {
-    const repairable = await scanPastDamage(context, { key, input, known, files }, tail);
+  const mayRepair = stored !== 'damaged' && !input.hadMissingFiles && !input.isJournalDamaged;
+  if (verdict === 'damaged' && mayRepair && context.store.repairsBatches()) {
+    const first = isReachable ? tail : beforeCheckpointSegment(known);
+    const repairable = await scanPastDamage(context, { key, input, known, files }, first);
     // If the damage defeats even that, it is truncated after all.
     const report =
       repairable && (await commitRecovery(context, logFolder, repairable).catch(ignoreUnreadable));
@@ -179,10 +180,18 @@ async function scanPastDamage(
 ): Promise<RecoveryOutcome | undefined> {
   const { known, files, input } = log;
   if (known.damage !== undefined && known.damage.isRepairable !== true) return undefined;
+  let at = Math.min(first.end.offset, known.damage?.at ?? Infinity);
   for (let tail = first; ; ) {
-    const lastEpoch = tail.epochs.at(-1)?.epoch ?? -1;
-    const epochs = [...tail.epochs, ...known.epochs.filter(({ epoch }) => epoch > lastEpoch)];
-    const checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
+    let epochs = withLaterEpochs(tail.epochs, known.epochs);
+    let checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
+    // No checksum covers a batch's epoch, so the last one may itself be the damage.
+    const doubted = tail.epochs.at(-1);
+    const isSaved = known.epochs.some(({ epoch }) => epoch === doubted?.epoch);
+    if (checkpointEnd === undefined && doubted !== undefined && !isSaved) {
+      at = Math.min(at, doubted.startOffset);
+      epochs = withLaterEpochs(tail.epochs.slice(0, -1), known.epochs);
+      checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
+    }
     if (checkpointEnd === undefined) return undefined;
     const rest = await scan(context, { ...known, checkpointEnd, epochs }, files, known);
     if (rest.end.offset === checkpointEnd.offset) return undefined;
@@ -196,13 +205,24 @@ async function scanPastDamage(
     const isKnownGood = tail.end.offset >= (known.verifiedEnd ?? 0);
     const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
     if (verdict === 'damaged') continue;
-    const at = offset(Math.min(first.end.offset, known.damage?.at ?? Infinity));
-    const damage = { at, logEndBefore: tail.end.offset, isRepairable: true } as const;
+    const damage = { at: offset(at), logEndBefore: tail.end.offset, isRepairable: true } as const;
     const message =
       'Recovery found corruption in a log; the affected records will be copied from another replica.';
     context.logger.error('log-damaged', message, { ...log.key, at, reason: first.reason });
     return { ...log, known: { ...known, damage }, tail, verdict, fallbackReason: undefined };
   }
+}
+
+/** A scan that skips the segment of the checkpoint end, because that file is short or missing. */
+function beforeCheckpointSegment({ checkpointEnd, epochs }: LogMetadata): TailScan {
+  const end = { ...checkpointEnd, offset: checkpointEnd.segmentBase };
+  const reason = 'a segment file is shorter than what was stored';
+  return { start: end, end, epochs, bytesScanned: 0, scanned: [], reason };
+}
+
+function withLaterEpochs(scanned: EpochHistory, saved: EpochHistory): EpochHistory {
+  const last = scanned.at(-1)?.epoch ?? -1;
+  return [...scanned, ...saved.filter(({ epoch }) => epoch > last)];
 }
 
 /** Finds the next valid batch that has a later offset than `end`, and the epoch that the history has for it. */

@@ -22,9 +22,9 @@ import {
   type StorageOptions,
 } from '../log-context.ts';
 import { logName, parseLogName } from '../log-key.ts';
-import { hasBytes, type LogPosition } from '../log-metadata.ts';
+import { hasBytes, type LogPosition, mayLackRecords } from '../log-metadata.ts';
 import { LogChanges, type LogStore } from '../log-store.ts';
-import { segmentFileName } from '../segment/segment-files.ts';
+import { listSegmentFiles, segmentFileName } from '../segment/segment-files.ts';
 import { type RedoResult, redoDirectoryJournal } from './journal-redo.ts';
 import { type RecoveryReport, recoverLog } from './log-recovery.ts';
 
@@ -203,10 +203,20 @@ async function markShortLogs(
     if (!isGone && bytes >= end.position) return;
     const lostFrom = isGone ? logStartOffset : Math.max(logStartOffset, end.segmentBase);
     const at = offset(Math.min(lostFrom, metadata.damage?.at ?? lostFrom));
-    changes.metadata(key, { ...metadata, damage: { at, logEndBefore: end.offset } });
-    short.push(key);
+    const damage = { at, logEndBefore: end.offset };
+    // If a later segment follows, the log has lost batches in its middle, and may still have its end.
+    const files = await listSegmentFiles(fs, `${path}/logs/${logName(key)}`);
+    const isRepairable =
+      store.repairsBatches() &&
+      !mayLackRecords(metadata, false) &&
+      files.some((later) => later.baseOffset > end.segmentBase && later.bytes > 0);
+    changes.metadata(key, {
+      ...metadata,
+      damage: isRepairable ? { ...damage, isRepairable } : damage,
+    });
+    if (!isRepairable) short.push(key);
   });
-  if (short.length > 0) await store.commit(changes);
+  if (changes.list.length > 0) await store.commit(changes);
   return short;
 }
 
