@@ -61,7 +61,9 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
       const found = await cluster.world.time.complete(
         readRecords(
           driver,
-          cluster.hasHalted(state) ? driver.log.endOffset : driver.highWatermark,
+          cluster.hasHalted(state)
+            ? offset(Math.min(driver.log.endOffset, driver.log.intactEnd))
+            : driver.highWatermark,
           derived,
         ),
         readMs,

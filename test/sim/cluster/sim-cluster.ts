@@ -8,6 +8,7 @@ import type { ClientRuntime } from '../../../client/connection/connection-pool.t
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
+import type { NodeId } from '../../../proto/model/ids.ts';
 import { Network } from '../../../proto/model/network.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
@@ -181,12 +182,18 @@ export class SimCluster {
    * ELR are empty, or there are enough suspects to have held the only copies of a `semi-sync`
    * record. In over-budget runs one suspect is enough.
    */
-  hasHalted({ leader, isr, elr, ...state }: PartitionState): boolean {
-    if (leader !== undefined) return false;
-    const { semiSyncMembers, semiSyncReplicas, suspects } = state;
-    const lost = semiSyncMembers.filter((member) => suspects.includes(member)).length;
+  hasHalted(state: PartitionState): boolean {
+    if (state.leader !== undefined) return false;
+    const { isr, elr, semiSyncMembers, semiSyncReplicas } = state;
+    // A replica whose damaged batches no other can supply reports as suspect by itself.
+    const { topicId = '' } =
+      this.partitions().find((placed) => placed.state === state)?.topic ?? {};
+    const isSuspect = (node: NodeId): boolean =>
+      state.suspects.includes(node) ||
+      this.replica(node, topicId, state.partition)?.log.isDamaged === true;
+    const lost = semiSyncMembers.filter(isSuspect).length;
     const maxLost = this.swarm.isOverBudget ? 0 : Math.max(1, semiSyncReplicas) - 1;
-    return (isr.length === 0 && elr.length === 0) || lost > maxLost;
+    return [...isr, ...elr].every(isSuspect) || lost > maxLost;
   }
 
   /**

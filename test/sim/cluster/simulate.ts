@@ -75,6 +75,7 @@ export async function simulateCluster(
     const mayHalt = (): boolean =>
       swarm.isOverBudget ||
       world.reached.has('log-tail-truncated') ||
+      world.reached.has('log-repair-waiting uncommitted') ||
       (swarm.forgetsMs !== undefined && world.reached.has('disk-lost'));
     await converge(cluster, clients, () => unclean === undefined && mayHalt());
     const hadIncompleteShutdown =

@@ -11,6 +11,7 @@ import { choose, formatError, type RunResult, Violation, World } from '../world.
 import { CopyCounter } from './copies.ts';
 import { fileFaultKinds, fileFaults } from './faults.ts';
 import { contentOf, filesIn, overwrite } from './log-files.ts';
+import { damageRow, derivedTables, primaryTables, rowFaultKinds } from './row-faults.ts';
 import { type DamageScene, type KeyValue, startDamageScene } from './scene.ts';
 
 const rounds = 3;
@@ -20,6 +21,8 @@ const moments = ['running', 'shut down', 'crashed'] as const;
 
 export const damageGoals: readonly string[] = [
   ...fileFaultKinds.flatMap((kind) => [`${kind} in a segment`, `${kind} in the journal`]),
+  ...rowFaultKinds.map((kind) => `${kind} in a store`),
+  ...[...primaryTables, ...derivedTables].map((table) => `damaged row in ${table}`),
   ...moments.map((moment) => `damage while ${moment}`),
   'old copy of the directory',
   'batch with a single copy',
@@ -99,7 +102,12 @@ class DamageRun {
     else await scene.time.advance(16_000);
     world.reach(`damage while ${moment}`);
     const losesPower = this.#random.below(2) === 0;
-    this.#damage(earlier, moment, moment === 'crashed' || losesPower);
+    const isStopped = moment !== 'running';
+    const loser =
+      isStopped && this.#random.below(2) === 0 ? choose(this.#random, brokers) : undefined;
+    this.#damageSegments(earlier, loser, moment === 'crashed' || losesPower);
+    if (isStopped) await this.#damageRows(earlier, loser);
+    if (loser !== undefined) this.#damageStorage(loser, earlier.get(loser));
     for (const node of brokers) node.start();
     if (losesPower) await this.#losePowerDuringRepair();
     await scene.expectRepaired(120_000);
@@ -165,18 +173,16 @@ class DamageRun {
   }
 
   /**
-   * One broker at most loses storage: it may lose the end of its logs, its journal or its recent past,
+   * One broker at most loses storage: it may lose the end of its logs, its metadata, journal or recent past,
    * and its copies do not count. Damage to the others is undone if it goes beyond the guarantee.
    */
-  #damage(
+  #damageSegments(
     earlier: ReadonlyMap<SimNode, MachineStorage>,
-    moment: (typeof moments)[number],
+    loser: SimNode | undefined,
     meetsRecovery: boolean,
   ): void {
     const [scene, random] = [this.#scene, this.#random];
     const { world, brokers } = scene;
-    const loser =
-      moment !== 'running' && random.below(2) === 0 ? choose(random, brokers) : undefined;
     const counted = brokers.filter((node) => node !== loser);
     for (const { topic } of scene.cluster.partitions()) {
       const copies = new CopyCounter(scene, topic.name, counted);
@@ -196,11 +202,29 @@ class DamageRun {
         world.reach('batch with a single copy');
       if (copies.wholeNodes().length === 0) world.reach('no whole replica');
     }
-    if (loser === undefined) return;
+  }
+
+  async #damageRows(
+    earlier: ReadonlyMap<SimNode, MachineStorage>,
+    loser: SimNode | undefined,
+  ): Promise<void> {
+    const [{ world, run }, random] = [this.#scene, this.#random];
+    for (const [node, old] of earlier)
+      for (let left = random.below(3); left > 0; left--) {
+        const table = choose(random, node === loser ? primaryTables : derivedTables);
+        const kind = await run(damageRow(world, { table, now: node, earlier: old }, random));
+        if (kind === undefined) continue;
+        world.note(`n${node.id} ${kind} ${table}`);
+        for (const situation of [`${kind} in a store`, `damaged row in ${table}`])
+          world.reach(situation);
+      }
+  }
+
+  #damageStorage(loser: SimNode, old: MachineStorage | undefined): void {
+    const [{ world }, random] = [this.#scene, this.#random];
     // The controller cannot tell a copy from the last moments of the same process from the original.
     const isNoticed = loser.starts > 1;
     if (!isNoticed || random.below(4) > 0) {
-      const old = earlier.get(loser);
       const paths = filesIn(loser.disk, '/data/journal', /journal$/);
       return this.#damageFile(loser, { paths, old, place: 'the journal' }, () => true);
     }
