@@ -244,6 +244,7 @@ function toNodeStats(report: ReadTelemetryResponse): NodeStats {
     coordinatorProblems: report.coordinatorProblems,
     ...(haltedReplicas !== undefined && { haltedReplicas }),
     ...(quarantinedLogs !== undefined && { quarantinedLogs }),
+    ...(report.damagedRanges !== undefined && { damagedRanges: report.damagedRanges }),
     ...(report.backup && {
       backup: {
         ageMs: report.backup.ageMs ?? null,

@@ -119,6 +119,7 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
       .map((failure) => describeCoordinatorFailure(node.nodeId, failure)),
     haltedReplicas: node.maintenance()?.haltedReplicas().length || undefined,
     quarantinedLogs: node.maintenance()?.quarantinedLogs || undefined,
+    damagedRanges: node.batchRepairs()?.unrepaired().length || undefined,
     backup: node.backupStatus(),
     metadataFork: node.cluster().fork,
     roundTrips: node.roundTrips(),

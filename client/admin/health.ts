@@ -12,6 +12,7 @@ import { describeDegradation } from '../../proto/model/degradation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import {
+  describeDamagedRanges,
   describeHaltedReplicas,
   describeQuarantinedLogs,
 } from '../../proto/model/storage-findings.ts';
@@ -49,7 +50,7 @@ export interface RoundTrip {
 export interface ClusterHealth {
   /**
    * - `healthy`: every voter and broker responds, and every replica is in sync.
-   * - `degraded`: the cluster needs attention, because a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are halted, out of sync or share a machine.
+   * - `degraded`: the cluster needs attention, because a node is down or routed around, a disk is full, uploads or recovery points fail, a restore is unfinished, or replicas are halted, damaged, out of sync or share a machine.
    * - `unavailable`: some partitions have no leader, or too few replicas for `acks=all`, a coordinator cannot load, or the metadata has forked.
    * - `unknown`: the controller quorum did not confirm the metadata.
    */
@@ -230,6 +231,7 @@ async function brokerProblems(
   const { storage } = response;
   const problems = [
     ...describeHaltedReplicas(nodeId, storage?.haltedReplicas, storage?.haltedPartitions),
+    ...describeDamagedRanges(nodeId, storage?.damagedRanges, storage?.damagedOffsets),
     ...(response.isDiskFull ? [`Broker ${nodeId} has a full disk and rejects writes.`] : []),
     ...partitionProblems(
       response.failingUploads ?? 0,

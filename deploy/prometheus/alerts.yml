@@ -64,7 +64,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: "A log has damaged records that no other replica has supplied. See Handle corruption in docs/operations/replace-a-disk.md."
+          summary: "A log has damaged records that no other replica has supplied. Run highwater cluster health, and see docs/operations/damaged-storage.md."
       - alert: HighwaterBrokerDegraded
         expr: max(highwater_broker_degraded) > 0
         for: 2m

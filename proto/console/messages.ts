@@ -67,6 +67,7 @@ export interface NodeStats {
   readonly coordinatorProblems: readonly string[];
   readonly haltedReplicas?: number;
   readonly quarantinedLogs?: number;
+  readonly damagedRanges?: number;
   /** Absent without a bucket. `ageMs` is that of the newest recovery point. */
   readonly backup?: {
     readonly ageMs: number | null;

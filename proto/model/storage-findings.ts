@@ -9,12 +9,25 @@ export function describeHaltedReplicas(
   examples: readonly string[] = [],
 ): string[] {
   if (count === 0) return [];
-  const more = examples.length < count ? ' and more' : '';
-  const names = examples.length === 0 ? '' : ` (${examples.join(', ')}${more})`;
-  const subject = `${count} ${count === 1 ? 'replica' : 'replicas'}${names}`;
+  const subject = `${count} ${count === 1 ? 'replica' : 'replicas'}${listExamples(count, examples)}`;
   return [
     `Broker ${nodeId} has halted ${subject} with committed records that the leader lacks. See ${guide}.`,
   ];
+}
+
+export function describeDamagedRanges(
+  nodeId: number,
+  count = 0,
+  examples: readonly string[] = [],
+): string[] {
+  if (count === 0) return [];
+  const subject = `${count} damaged ${count === 1 ? 'range' : 'ranges'} of records${listExamples(count, examples)}`;
+  return [`Broker ${nodeId} has ${subject} that no other replica has supplied. See ${guide}.`];
+}
+
+function listExamples(count: number, examples: readonly string[]): string {
+  const more = examples.length < count ? ' and more' : '';
+  return examples.length === 0 ? '' : ` (${examples.join(', ')}${more})`;
 }
 
 export function describeQuarantinedLogs(nodeId: number, count = 0): string[] {

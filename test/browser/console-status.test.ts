@@ -182,15 +182,21 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
     );
   });
 
-  it('shows a halted replica and quarantined logs, with a link to the guide', async () => {
+  it('shows a halted replica, quarantined logs and damaged records, with a link to the guide', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const nodes = state.nodes.map((node) => ({
       ...node,
-      stats: node.stats && { ...node.stats, haltedReplicas: 1, quarantinedLogs: 2 },
+      stats: node.stats && {
+        ...node.stats,
+        haltedReplicas: 1,
+        quarantinedLogs: 2,
+        damagedRanges: 3,
+      },
     }));
     const page = await openWithFeed(cluster, { ...state, nodes });
     await expectText(page, 'main', 'Broker 2 has halted 1 replica');
     await expectText(page, 'main', 'Broker 2 keeps 2 logs in quarantine');
+    await expectText(page, 'main', 'Broker 2 has 3 damaged ranges of records');
     const link = await page.locator('.problem a').first().getAttribute('href');
     const guide = await fetch(`http://${cluster.httpAddresses[0]}${link}`);
     expect(await guide.text()).toContain('## A replica has halted');

@@ -8,7 +8,12 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type NodeId, type PartitionNumber, type TopicId } from '../../../proto/model/ids.ts';
+import {
+  type NodeId,
+  type PartitionNumber,
+  type TopicId,
+  type TopicIdPartition,
+} from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
@@ -34,6 +39,7 @@ import type { QueueHolds } from '../../queue/queue-holds.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
+import { describeOffsets } from '../../storage/core/damaged-ranges.ts';
 import { type ApiDependencies, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import {
@@ -85,7 +91,7 @@ export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings
 type Permission = readonly [Operation, Resource];
 
 const maxHoldingQueues = 20;
-const maxHaltedPartitions = 5;
+const maxNamedFindings = 5;
 /** How long a deletion waits for the backup to have the topic's last records. */
 const maxTailWaitMs = 10_000;
 
@@ -381,21 +387,30 @@ export class AdminApi {
 
   #storageFindings(
     context: RequestContext,
-    { maintenance }: LocalStorage,
+    { maintenance, batchRepairs }: LocalStorage,
   ): StorageFindings | undefined {
     const { admission, metadata } = this.#options;
     const { quarantinedLogs } = maintenance;
     const halted = maintenance.haltedReplicas();
-    if (halted.length + quarantinedLogs === 0) return undefined;
-    const haltedPartitions = halted
-      .slice(0, maxHaltedPartitions)
-      .flatMap(({ topicId, partition }) => {
-        const name = metadata.image.topics.get(topicId)?.name;
-        return name !== undefined && admission.maySeeTopic(context, name)
-          ? [`${name}/${partition}`]
-          : [];
-      });
-    return { haltedReplicas: halted.length, haltedPartitions, quarantinedLogs };
+    const damaged = batchRepairs.unrepaired();
+    if (halted.length + quarantinedLogs + damaged.length === 0) return undefined;
+    const visibleName = ({ topicId, partition }: TopicIdPartition): string[] => {
+      const name = metadata.image.topics.get(topicId)?.name;
+      return name !== undefined && admission.maySeeTopic(context, name)
+        ? [`${name}/${partition}`]
+        : [];
+    };
+    return {
+      haltedReplicas: halted.length,
+      haltedPartitions: halted.slice(0, maxNamedFindings).flatMap(visibleName),
+      quarantinedLogs,
+      damagedRanges: damaged.length,
+      damagedOffsets: damaged
+        .slice(0, maxNamedFindings)
+        .flatMap((range) =>
+          visibleName(range).map((name) => `${describeOffsets(range)} of ${name}`),
+        ),
+    };
   }
 
   /** Lists the records that keep a coordinator from loading, and discards them if the loss is accepted. */

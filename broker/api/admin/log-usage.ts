@@ -4,11 +4,13 @@ import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { LogMaintenance } from '../../replication/log-maintenance.ts';
 import type { Partition } from '../../replication/partition.ts';
+import type { BatchRepairs } from '../../replication/repair/batch-repairs.ts';
 import { noTraffic, type TopicTraffic, type TrafficStats } from '../traffic.ts';
 
 export interface LocalStorage {
   replicas(): Iterable<Partition>;
   readonly maintenance: Pick<LogMaintenance, 'space' | 'haltedReplicas' | 'quarantinedLogs'>;
+  readonly batchRepairs: Pick<BatchRepairs, 'unrepaired'>;
 }
 
 export interface DiskUsage {

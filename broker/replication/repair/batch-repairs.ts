@@ -17,7 +17,7 @@ import { Backoff } from '../../../proto/runtime/backoff.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { LogFields, Logger } from '../../../proto/runtime/logger.ts';
-import type { DamagedRange } from '../../storage/core/damaged-ranges.ts';
+import { type DamagedRange, describeOffsets } from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import type { LogDirectory } from '../../storage/log-directory.ts';
@@ -224,7 +224,7 @@ export class BatchRepairs {
     for (const { from, to, obstacle } of ranges) {
       if (known.some((range) => range.from === from && range.obstacle === obstacle)) continue;
       if (to <= log.logStartOffset) continue;
-      const message = `Cannot repair offsets ${from} to ${Math.max(from, to - 1)} of a log: ${obstacleMessages[obstacle]}`;
+      const message = `Cannot repair ${describeOffsets({ from, to })} of a log: ${obstacleMessages[obstacle]}`;
       const fields = { ...this.#fields(log), from, to, reason: obstacle };
       if (obstacle === 'lost') this.#options.logger.error('records-lost', message, fields);
       else this.#options.logger.warn('log-repair-waiting', message, fields);
@@ -242,5 +242,5 @@ const obstacleMessages: Readonly<Record<Obstacle, string>> = {
   unusable:
     'the other copies differ, and no in-sync replica has supplied a replacement for the whole part.',
   unreachable: 'a replica that may have them does not respond. Bring its broker back.',
-  lost: 'no replica has an intact copy. Reading them fails; the other records are still served. See "Handle corruption" in docs/operations/replace-a-disk.md.',
+  lost: 'no replica has an intact copy. Reading them fails; the other records are still served. See docs/operations/damaged-storage.md.',
 };

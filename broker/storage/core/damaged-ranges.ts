@@ -96,3 +96,7 @@ export function damagedRanges(
     return [{ segment, from, to, position, endPosition, neighbours }];
   });
 }
+
+export function describeOffsets({ from, to }: Pick<DamagedRange, 'from' | 'to'>): string {
+  return to - from > 1 ? `offsets ${from} to ${to - 1}` : `offset ${from}`;
+}

@@ -23,7 +23,7 @@ import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { isMarkerBatch } from '../../../proto/records/control-batch.ts';
 import type { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
-import type { DamagedRange } from '../core/damaged-ranges.ts';
+import { type DamagedRange, describeOffsets } from '../core/damaged-ranges.ts';
 import {
   beginEpoch,
   type EpochHistory,
@@ -1273,7 +1273,7 @@ function outOfRange(from: Offset, { logStartOffset, logEndOffset }: PartitionLog
 }
 
 function damagedRangeError({ segment, position, from, to }: DamagedRange): HighwaterError {
-  const reason = `offsets ${from} to ${to - 1} are damaged, and no other replica has supplied them; the next intact record is at offset ${to}`;
+  const reason = `no other replica has supplied ${describeOffsets({ from, to })}; the next intact record is at offset ${to}`;
   return corruptionError(segment, position, reason);
 }
 

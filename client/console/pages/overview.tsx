@@ -1,5 +1,6 @@
 /** The overview page: cluster health, nodes, partitions, recent events and traffic charts. */
 import {
+  describeDamagedRanges,
   describeHaltedReplicas,
   describeQuarantinedLogs,
 } from '../../../proto/model/storage-findings.ts';
@@ -39,6 +40,7 @@ export function OverviewPage() {
   const problems = running.flatMap(({ id, stats }) => [
     ...(stats?.coordinatorProblems ?? []),
     ...describeHaltedReplicas(id, stats?.haltedReplicas),
+    ...describeDamagedRanges(id, stats?.damagedRanges),
   ]);
   const notes = running.flatMap(({ id, stats }) =>
     describeQuarantinedLogs(id, stats?.quarantinedLogs),

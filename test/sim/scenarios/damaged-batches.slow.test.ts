@@ -55,6 +55,23 @@ describe('replicas that are all damaged, at different places', () => {
     await expectRecovery(scene);
   });
 
+  it('keep the ends of their logs after a crash, if the segment of the checkpoint is short', async () => {
+    const scene = await withBatches({ 'segment.bytes': '8192' });
+    await scene.time.advance(20_000);
+    const checkpointed = scene.brokers.map(
+      ({ disk }) => filesIn(disk, scene.folder('t')).at(-1) ?? '',
+    );
+    for (let at = 40; at < 70; at++) await scene.send('t', record(at));
+    await scene.time.advance(100);
+    for (const node of scene.brokers) node.kill();
+    const [first, second, third] = scene.brokers;
+    truncateFile(first.disk, checkpointed[0] ?? '', 100);
+    deleteFile(second.disk, checkpointed[1] ?? '');
+    damagerOf(scene, third)(65, { byte: layout.leaderEpoch + 1 });
+    await expectRecovery(scene);
+    expect(scene.world.reached.has('log-tail-truncated')).toBe(false);
+  });
+
   it('repair a compacted log in place where they have the same batches', async () => {
     const scene = await withBatches({ 'cleanup.policy': 'compact' });
     await scene.stopBrokers();
@@ -168,6 +185,9 @@ describe('records of which no replica has a copy', () => {
     const scene = await expectLossReported();
     const damaged = () => createScraper(scene.world)(scene.brokers[0], 'damaged_ranges');
     expect(await damaged()).toBe(1);
+    const health = await scene.run(scene.client.admin.health());
+    expect(health.status).toBe('degraded');
+    expect(health.problems[0]).toMatch('1 damaged range of records (offset 20 of t/0)');
     await scene.run(scene.client.admin.deleteRecords({ topic: 't', partition: 0, before: 21n }));
     scene.written.get('t')?.splice(0, 21);
     await scene.expectRepaired();

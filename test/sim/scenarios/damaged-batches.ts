@@ -92,7 +92,7 @@ export async function expectLossReported(): Promise<DamageScene> {
     strictEqual((await scene.run(read(0)))?.endOffset, 20);
     await rejects(scene.run(read(20)), {
       code: 'CORRUPT_LOG',
-      message: /offsets 20 to 20 are damaged/,
+      message: /no other replica has supplied offset 20;/,
     });
     strictEqual((await scene.run(read(21)))?.endOffset, 40);
   }

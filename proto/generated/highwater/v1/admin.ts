@@ -1380,7 +1380,7 @@ export interface DescribeClusterResponse {
   readonly holdingQueues: readonly HoldingQueue[];
   /** Absent if the responding broker has no bucket. */
   readonly backup?: BackupStatus | undefined;
-  /** Absent if the responding broker has neither halted replicas nor quarantined logs. */
+  /** Absent if the responding broker has no halted replicas, quarantined logs or damaged ranges. */
   readonly storage?: StorageFindings | undefined;
 }
 
@@ -1467,6 +1467,10 @@ export interface StorageFindings {
   readonly haltedPartitions: readonly string[];
   /** The logs in the `quarantine` folder of the data directory. */
   readonly quarantinedLogs: number;
+  /** Damaged ranges of offsets that no other replica has been able to supply. */
+  readonly damagedRanges: number;
+  /** Some of them, as `offsets 20 to 24 of topic/partition`. */
+  readonly damagedOffsets: readonly string[];
 }
 
 export const StorageFindings = {
@@ -1474,6 +1478,8 @@ export const StorageFindings = {
     if (message.haltedReplicas !== 0) writer.uint32(8).uint32(message.haltedReplicas);
     for (const item of message.haltedPartitions) writer.uint32(18).string(item);
     if (message.quarantinedLogs !== 0) writer.uint32(24).uint32(message.quarantinedLogs);
+    if (message.damagedRanges !== 0) writer.uint32(32).uint32(message.damagedRanges);
+    for (const item of message.damagedOffsets) writer.uint32(42).string(item);
     return writer;
   },
   encode(message: StorageFindings): readonly Uint8Array[] {
@@ -1483,17 +1489,21 @@ export const StorageFindings = {
     let haltedReplicas_: number = 0;
     const haltedPartitions_: string[] = [];
     let quarantinedLogs_: number = 0;
+    let damagedRanges_: number = 0;
+    const damagedOffsets_: string[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
         case 8: haltedReplicas_ = reader.uint32(); break;
         case 18: checkListLimit(haltedPartitions_.length, 'halted_partitions'); haltedPartitions_.push(countValue(readName(reader, 'halted_partitions'))); break;
         case 24: quarantinedLogs_ = reader.uint32(); break;
+        case 32: damagedRanges_ = reader.uint32(); break;
+        case 42: checkListLimit(damagedOffsets_.length, 'damaged_offsets'); damagedOffsets_.push(countValue(readName(reader, 'damaged_offsets'))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { haltedReplicas: haltedReplicas_, haltedPartitions: haltedPartitions_, quarantinedLogs: quarantinedLogs_ };
+    return { haltedReplicas: haltedReplicas_, haltedPartitions: haltedPartitions_, quarantinedLogs: quarantinedLogs_, damagedRanges: damagedRanges_, damagedOffsets: damagedOffsets_ };
   },
   decode(bytes: Uint8Array): StorageFindings {
     return decodeMessage('StorageFindings', bytes, (reader) => StorageFindings.read(reader, reader.len));

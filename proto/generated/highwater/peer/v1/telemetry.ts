@@ -47,9 +47,10 @@ export interface ReadTelemetryResponse {
   readonly backup?: BackupTelemetry | undefined;
   /** Describes the fork that has halted the node's controller, if any. */
   readonly metadataFork?: string | undefined;
-  /** The numbers of halted replicas and of quarantined logs, if there are any. */
+  /** The numbers of halted replicas, quarantined logs and damaged ranges, if there are any. */
   readonly haltedReplicas?: number | undefined;
   readonly quarantinedLogs?: number | undefined;
+  readonly damagedRanges?: number | undefined;
   readonly roundTrips: readonly PeerRoundTrip[];
 }
 
@@ -67,6 +68,7 @@ export const ReadTelemetryResponse = {
     if (message.metadataFork !== undefined) writer.uint32(162).string(message.metadataFork);
     if (message.haltedReplicas !== undefined) writer.uint32(240).uint32(message.haltedReplicas);
     if (message.quarantinedLogs !== undefined) writer.uint32(248).uint32(message.quarantinedLogs);
+    if (message.damagedRanges !== undefined) writer.uint32(256).uint32(message.damagedRanges);
     for (const item of message.roundTrips) PeerRoundTrip.write(item, writer.uint32(322).fork()).ldelim();
     return writer;
   },
@@ -86,6 +88,7 @@ export const ReadTelemetryResponse = {
     let metadataFork_: string | undefined = undefined;
     let haltedReplicas_: number | undefined = undefined;
     let quarantinedLogs_: number | undefined = undefined;
+    let damagedRanges_: number | undefined = undefined;
     const roundTrips_: PeerRoundTrip[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -102,12 +105,13 @@ export const ReadTelemetryResponse = {
         case 162: metadataFork_ = countValue(reader.string()); break;
         case 240: haltedReplicas_ = reader.uint32(); break;
         case 248: quarantinedLogs_ = reader.uint32(); break;
+        case 256: damagedRanges_ = reader.uint32(); break;
         case 322: checkListLimit(roundTrips_.length, 'round_trips'); roundTrips_.push(PeerRoundTrip.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_, roundTrips: roundTrips_ };
+    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_, damagedRanges: damagedRanges_, roundTrips: roundTrips_ };
   },
   decode(bytes: Uint8Array): ReadTelemetryResponse {
     return decodeMessage('ReadTelemetryResponse', bytes, (reader) => ReadTelemetryResponse.read(reader, reader.len));
