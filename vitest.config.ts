@@ -11,6 +11,7 @@ const folderSuites = {
   disks: 2 * minute,
   compat: 15 * minute,
   image: 15 * minute,
+  kubernetes: 25 * minute,
   soak: 75 * minute,
 };
 const slowFiles = 'test/**/*.slow.test.ts';

@@ -81,6 +81,7 @@ export function releaseSuites(seed: number): Suite[] {
       installs: [apt('buildah debootstrap'), baseImage],
       steps: testFiles('image', `BASE_IMAGE=\${BASE_IMAGE:-${localBase}} `),
     },
+    { name: 'kubernetes', steps: testFiles('kubernetes') },
     { name: 'sweep', steps: [script('sweep')] },
     { name: 'lessons', steps: [script('lessons')] },
     { name: 'mutants', steps: [script('mutants')] },
@@ -92,7 +93,7 @@ export function releaseSuites(seed: number): Suite[] {
     },
     {
       name: 'soak',
-      installs: [browser, apt('prometheus iproute2 curl'), conda('kubernetes'), grpcurl],
+      installs: [browser, apt('prometheus iproute2 curl'), grpcurl],
       steps: testFiles('soak'),
     },
     { name: 'endurance', steps: [script('endurance')] },

@@ -6,7 +6,13 @@ import { fileURLToPath } from 'node:url';
 /** The packages of each environment. */
 export const condaEnvironments = {
   s3: ['seaweedfs'],
-  kubernetes: ['kubernetes-helm', 'kubernetes-server', 'kubernetes-client', 'etcd'],
+  kubernetes: [
+    ...['server', 'node', 'client'].map((part) => `kubernetes-${part}=1.34`),
+    'kubernetes-helm',
+    'etcd',
+    'coredns',
+    'cni-plugins',
+  ],
 } as const;
 
 /** The install directory, which checkouts can share through TEST_TOOLS. */

@@ -3,18 +3,11 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../../broker/testing/free-ports.ts';
-import { runCommand } from '../../compat/toolchains.ts';
-import { scratch } from '../../proto/runtime/node/scratch.ts';
-import {
-  allFeatures,
-  chartPath,
-  createCertificates,
-  findWorkload,
-  render,
-  skipWithoutTools,
-  tool,
-} from './chart.ts';
+import { freePorts } from '../../broker/testing/free-ports.ts';
+import { runCommand } from '../compat/toolchains.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
+import { allFeatures, chartPath, createCertificates, findWorkload, render } from './chart.ts';
+import { installKubernetes, tool } from './programs.ts';
 
 const insecure = 'tls.enabled=false,auth.enabled=false';
 const nodePorts = 'external.enabled=true,external.domain=example.org,external.type=NodePort';
@@ -29,7 +22,7 @@ const variants = [
   ],
 ];
 
-beforeEach(skipWithoutTools);
+beforeEach(installKubernetes);
 
 describe('the Helm chart', () => {
   it('passes helm lint', async () => {
