@@ -93,7 +93,7 @@ export function releaseSuites(seed: number): Suite[] {
     },
     {
       name: 'soak',
-      installs: [browser, apt('prometheus iproute2 curl'), grpcurl],
+      installs: [browser, apt('prometheus iproute2 curl vde-switch vde-wirefilter'), grpcurl],
       steps: testFiles('soak'),
     },
     { name: 'endurance', steps: [script('endurance')] },
