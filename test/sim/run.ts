@@ -67,6 +67,7 @@ const { values } = parseToolOptions(usage, {
     skipping: { type: 'boolean', default: false },
     acls: { type: 'boolean', default: false },
     tiered: { type: 'boolean', default: false },
+    distances: { type: 'boolean', default: false },
     locks: { type: 'boolean', default: false },
     faults: { type: 'string' },
     'leave-out': { type: 'string' },

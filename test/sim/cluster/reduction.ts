@@ -17,6 +17,7 @@ export const reducibleParts = [
   'topics',
   'partitions',
   'skew',
+  'distances',
   'nodes',
 ] as const;
 export type ReduciblePart = (typeof reducibleParts)[number];
@@ -68,6 +69,8 @@ function without(swarm: ClusterSwarm, part: ReduciblePart): Partial<ClusterSwarm
       return { topics: swarm.topics.map((topic) => ({ ...topic, partitions: 1 })) };
     case 'skew':
       return { hasSkew: false };
+    case 'distances':
+      return { distances: undefined, network: undefined };
     case 'nodes':
       return fewerNodes(swarm);
   }

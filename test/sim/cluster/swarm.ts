@@ -8,7 +8,7 @@ import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import type { TieringLimits } from '../../../broker/tiering/tiering-context.ts';
 import type { SnapshotSizes } from '../../../controller/raft/timing.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { NetworkDescription } from '../../../proto/model/network.ts';
+import type { NetworkDescription, NetworkPreset } from '../../../proto/model/network.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { choose } from '../world.ts';
 
@@ -93,6 +93,14 @@ export interface UncleanPlan {
   readonly losesDisks: boolean;
 }
 
+export interface DistancesPlan {
+  readonly preset: NetworkPreset;
+  /** How many random links change the preset before the nodes start. */
+  readonly customLinks: number;
+  /** Mean time between further changes; 0 disables them. */
+  readonly changeEveryMs: number;
+}
+
 export interface ClusterSwarm extends ExtraPlans {
   /** Kafka clients write and read the first topic, alongside the native ones. */
   readonly usesKafka?: boolean;
@@ -105,6 +113,7 @@ export interface ClusterSwarm extends ExtraPlans {
   readonly jitterMs: number;
   /** Its delays are added to `latencyMs` and `jitterMs`, which every packet takes. */
   readonly network?: NetworkDescription | undefined;
+  readonly distances?: DistancesPlan | undefined;
   readonly sessionMs: number;
   readonly heartbeatMs: number;
   readonly electionMs: number;

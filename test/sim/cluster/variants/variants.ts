@@ -4,6 +4,7 @@ import { aclGoals, kafkaGoals, kafkaGroupGoals, transactionGoals } from '../../g
 import type { ClusterSwarm } from '../swarm.ts';
 import { bridgedCuts } from './bridged.ts';
 import { delayedMessages } from './delayed.ts';
+import { distanceGoals, withDistances } from './distances.ts';
 import { forgettingQuorum } from './forgetting.ts';
 import { storageGoingBack } from './going-back.ts';
 import { withLocks } from './locks.ts';
@@ -103,6 +104,11 @@ export const variants = {
     reshape: (swarm, random) => withTiering(swarm, random.fork('tiered')),
     goals: tieredGoals,
   },
+  distances: {
+    description: 'put nodes and clients on a preset or on random links, which may keep changing',
+    reshape: (swarm, random) => withDistances(swarm, random.fork('distances')),
+    goals: distanceGoals,
+  },
 } as const satisfies Record<string, VariantDefinition>;
 
 export type Variant = keyof typeof variants;
@@ -119,6 +125,7 @@ export const everyFeature: readonly Variant[] = [
   'locks',
   'acls',
   'tiered',
+  'distances',
 ];
 
 export function variantGoals(names: readonly Variant[]): readonly string[] {
