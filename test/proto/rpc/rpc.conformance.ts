@@ -119,6 +119,8 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
         return new Promise(() => {});
       });
       const channel = await fixture.start();
+      // Connects first, because a call whose deadline passes before that is certainly not written.
+      await failure(fixture, channel.unary(unknownMethod, text('x'), { timeoutMs }));
       const error = await failure(fixture, channel.unary(echo, text('x'), { timeoutMs: 50 }));
       expect(error).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'maybe-written' });
       await fixture.settled(aborted.promise);

@@ -68,7 +68,10 @@ describe('automatic repair', () => {
     await replicasAfter(1_000);
     expect(await run(client.admin.health())).toMatchObject({
       status: 'healthy',
-      notes: ['Broker 4 has no replicas. Run "highwater cluster spread" to give it a share.'],
+      notes: [
+        'Broker 4 has no replicas. Run "highwater cluster spread" to give it a share.',
+        expect.stringContaining('Broker 4 keeps 1 log in quarantine'),
+      ],
     });
   });
 
