@@ -20,6 +20,7 @@ import {
   findInvalidCredentials,
   isHeaderText,
 } from './connection/credentials.ts';
+import { withDistance } from './connection/distance.ts';
 import { observeConnector } from './connection/observed-connector.ts';
 import { ReachabilityMonitor } from './connection/reachability-monitor.ts';
 import { Consumer } from './consumer/consumer.ts';
@@ -150,7 +151,10 @@ export class Client implements AsyncDisposable {
       throw connectError(metadata, { brokers, connectTimeoutMs, hasCertificate });
     }
     // With stale metadata, keys could be partitioned by an outdated partition count.
-    const searchEndMs = Math.min(deadlineMs, runtime.clock.now() + freshMetadataTimeoutMs);
+    const searchEndMs = Math.min(
+      deadlineMs,
+      runtime.clock.now() + withDistance(runtime, freshMetadataTimeoutMs),
+    );
     await metadata.waitFor(() => !metadata.isSearching, searchEndMs, signal);
   }
 

@@ -78,7 +78,7 @@ async function createPoint(
     const { point, blocker } = await calls.call(
       adminService.createRecoveryPoint,
       { waitedMs },
-      { ...limits, timeoutMs: Math.max(minCallMs, timeoutMs - waitedMs) },
+      { ...limits, timeoutMs: Math.max(calls.withDistance(minCallMs), timeoutMs - waitedMs) },
     );
     if (point !== undefined) return point;
     waitedMs = Math.floor(runtime.clock.now() - startedMs);

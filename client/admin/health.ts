@@ -79,7 +79,9 @@ export async function checkHealth(
   options: RequestOptions = {},
 ): Promise<ClusterHealth> {
   const { calls } = context;
-  const { timeoutMs = defaultTimeoutMs } = withDurations(validateOptions(options, 'options'));
+  const { timeoutMs = calls.withDistance(defaultTimeoutMs) } = withDurations(
+    validateOptions(options, 'options'),
+  );
   const limits = { ...options, timeoutMs };
   const quorum = await calls.call(adminService.describeQuorum, {}, limits).catch(ignoreUnavailable);
   if (quorum?.cluster === undefined) return healthWithoutQuorum(context, limits);
@@ -279,7 +281,8 @@ async function askNodes(
     const broker = cluster.brokers.find(({ nodeId }) => nodeId === node);
     const isDown = broker?.state.startsWith('active') === false;
     if (isDown || voter?.hasLostStorage === true) return { problems: known };
-    const timeoutMs = Math.min(limits.timeoutMs, voter?.status === 'down' ? voteQueryMs : Infinity);
+    const maxMs = voter?.status === 'down' ? context.calls.withDistance(voteQueryMs) : Infinity;
+    const timeoutMs = Math.min(limits.timeoutMs, maxMs);
     const own = await describeNode(
       context,
       { nodeId: validateNodeId(node) },

@@ -173,7 +173,7 @@ async function fetchMaxBytes(
       const { logBytes, diskFreeBytes, isDiskFull } = await calls.call(
         adminService.describeBroker,
         {},
-        diskQueryLimits(options),
+        diskQueryLimits(calls, options),
         () => addressOf(broker),
       );
       maxBytes.set(broker.nodeId, isDiskFull ? 0 : maxDiskShare * (logBytes + diskFreeBytes));
@@ -286,16 +286,16 @@ export async function findFullDisks(
   const responses = await Promise.all(
     targets.map((broker) =>
       calls
-        .call(adminService.describeCluster, {}, diskQueryLimits(options), () => addressOf(broker))
+        .call(adminService.describeCluster, {}, diskQueryLimits(calls, options), () =>
+          addressOf(broker),
+        )
         .catch(() => undefined),
     ),
   );
   return targets.filter((_, i) => responses[i]?.isDiskFull === true).map(({ nodeId }) => nodeId);
 }
 
-function diskQueryLimits(options: RequestOptions = {}): RequestOptions {
-  return {
-    ...options,
-    timeoutMs: Math.min(withDurations(options).timeoutMs ?? diskQueryTimeoutMs, diskQueryTimeoutMs),
-  };
+function diskQueryLimits(calls: AdminCalls, options: RequestOptions = {}): RequestOptions {
+  const maxMs = calls.withDistance(diskQueryTimeoutMs);
+  return { ...options, timeoutMs: Math.min(withDurations(options).timeoutMs ?? maxMs, maxMs) };
 }

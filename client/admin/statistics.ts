@@ -118,7 +118,11 @@ export async function fetchTopicStats(
     { topic: true, timeoutMs: true, signal: true },
     'topicStats',
   );
-  const { topic, signal, timeoutMs = statsTimeoutMs } = withDurations(options);
+  const {
+    topic,
+    signal,
+    timeoutMs = context.calls.withDistance(statsTimeoutMs),
+  } = withDurations(options);
   if (topic !== undefined) await awaitTopic(context, topic, { signal, timeoutMs });
   const { topicsById } = context.metadata.view;
   const reports = await fetchLogReports(context, options);
@@ -133,7 +137,7 @@ export async function fetchLogReports(
   { calls, metadata }: Pick<ClientContext, 'calls' | 'metadata'>,
   options: TopicStatsOptions = {},
 ): Promise<ReadonlyMap<TopicId, ReadonlyMap<number, TopicLogs>>> {
-  const { topic, timeoutMs = statsTimeoutMs } = withDurations(options);
+  const { topic, timeoutMs = calls.withDistance(statsTimeoutMs) } = withDurations(options);
   const { brokers } = metadata.view;
   const reports = new Map<TopicId, Map<number, TopicLogs>>();
   const queries = [...brokers.values()]

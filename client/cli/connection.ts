@@ -71,7 +71,7 @@ export const clusterOptions: readonly CommandOption[] = [
 
 /** Longer than a controller failover, so that an ordinary failover causes no warning. */
 const quorumCheckDelayMs = 4_000;
-/** How long a default address may stay silent before it counts as a frozen node. */
+/** How long a default address, which is on this machine, may stay silent before it counts as frozen. */
 const maxSilenceMs = 2_000;
 
 /** The plain values of `ConnectOptions` that the command line, environment and profile select. */

@@ -8,6 +8,8 @@ import type { RpcChannel, RpcHeaders } from '../../proto/runtime/rpc.ts';
 
 /** The allowed silence grows to at most this multiple of its initial value. */
 const maxTimeoutFactor = 8;
+/** On a new connection, TCP needs this many round trips for a full batch that is ahead of a probe. */
+const slowStartRoundTrips = 8;
 
 /**
  * Tracks how long one broker has been silent, and probes it when that is too long. The monitor
@@ -16,6 +18,7 @@ const maxTimeoutFactor = 8;
 export class LivenessMonitor {
   readonly #clock: Clock;
   readonly #headers: RpcHeaders;
+  readonly #roundTripMs: () => number;
   readonly #minAllowedMs: number;
   readonly #maxAllowedMs: number;
   /**
@@ -28,7 +31,8 @@ export class LivenessMonitor {
   /** Start of the current run of prompt responses. */
   #promptSinceMs: number | undefined;
 
-  constructor(clock: Clock, headers: RpcHeaders, allowedMs: number) {
+  constructor(clock: Clock, headers: RpcHeaders, allowedMs: number, roundTripMs = () => 0) {
+    this.#roundTripMs = roundTripMs;
     this.#clock = clock;
     this.#headers = headers;
     this.#allowedMs = allowedMs;
@@ -53,7 +57,8 @@ export class LivenessMonitor {
   async isUnresponsive(nowMs: number, channel: RpcChannel): Promise<boolean> {
     if (this.#isProbing || this.silentForMs(nowMs) < this.#allowedMs) return false;
     this.#isProbing = true;
-    const isAlive = await probeBroker(channel, this.#headers, this.#allowedMs / 2);
+    const timeoutMs = this.#allowedMs / 2 + Math.floor(slowStartRoundTrips * this.#roundTripMs());
+    const isAlive = await probeBroker(channel, this.#headers, timeoutMs);
     this.#isProbing = false;
     if (isAlive) this.#recordLatency(this.#clock.now() - nowMs);
     // The probe queues behind earlier requests, and a response to any of them also proves liveness.
@@ -76,6 +81,7 @@ export class LivenessMonitor {
   }
 }
 
+/** Follows a call that has timed out, so the connection has had its time to open. */
 export const defaultProbeTimeoutMs = 1_500;
 
 /** Sends a health probe. True if the broker responds within `timeoutMs`, even with an error. */

@@ -50,7 +50,10 @@ const maxHeartbeatIntervalMs = 1_000;
 /** Limits of the adaptive heartbeat timeout, after which the coordinator is rediscovered. */
 const heartbeatTimeoutMs = { min: 2_500, max: 20_000 };
 const leaveMessage: MemberMessage = { message: { kind: 'leave', value: {} } };
-/** The minimum time allowed for each step of leaving, even past the close deadline. */
+/**
+ * The minimum time allowed for each step of leaving, even past the close deadline. The first step is
+ * one round trip on an open stream, and attempts at a successor each get longer.
+ */
 const leaveTimeoutMs = 1_000;
 
 interface MemberConnection {

@@ -18,6 +18,7 @@ import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { CallOptions, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { type ClientLog, stallMs } from '../client-log.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
+import { withDistance } from '../connection/distance.ts';
 import { isDenial, moreInformativeError, rethrowAtCaller } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';
@@ -37,6 +38,7 @@ export interface RequestOptions {
 
 const defaultTimeoutMs = 30_000;
 const attemptTimeoutMs = 10_000;
+/** Only starts a check of the metadata's broker, whose own timeout follows the round trip. */
 const probeAfterMs = 1_000;
 /** How long to wait for a change to appear in this client's metadata. */
 const metadataWaitMs = 5_000;
@@ -58,6 +60,11 @@ export class AdminCalls {
     this.#machine = machine;
     this.#channels = channels;
     this.#metadata = metadata;
+  }
+
+  /** Extends a timeout that suits a nearby broker. */
+  withDistance(nearbyMs: number): number {
+    return withDistance(this.#machine, nearbyMs);
   }
 
   /** Creates the ID that deduplicates the attempts of one change. */

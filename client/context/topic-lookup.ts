@@ -3,7 +3,10 @@ import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts'
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClientContext } from './client-context.ts';
 
-/** The responding broker may not yet know a topic that was just created through another. */
+/**
+ * The responding broker may not yet know a topic that was just created through another. Updates are
+ * pushed, so this waits for no round trip of the client's.
+ */
 const graceMs = 1_000;
 export const topicLookupTimeoutMs = 10_000;
 

@@ -53,6 +53,7 @@ const releaseTimeoutMs = 5_000;
 const releaseConcurrency = 100;
 /** The longest wait at the coordinator, which limits how long a frozen one goes unnoticed. */
 const maxPollMs = 3_000;
+/** Enough to open a connection with TLS to a coordinator that is 400 ms away. */
 const responseGraceMs = 2_000;
 
 export class LockManager {

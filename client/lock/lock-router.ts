@@ -12,6 +12,7 @@ import { Backoff } from '../../proto/runtime/backoff.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { RpcChannel, UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { stallMs } from '../client-log.ts';
+import { withDistance } from '../connection/distance.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { rethrowAtCaller, throwLookupError } from '../errors.ts';
 import { addressOf } from '../metadata/cluster-view.ts';
@@ -158,7 +159,7 @@ export class LockRouter {
     if (this.#lookupCount > 0) metadata.requestUpdate();
     const brokers = [...metadata.view.brokers.values()].filter(({ fenced }) => !fenced);
     const broker = brokers[this.#lookupCount++ % brokers.length];
-    const timeoutMs = this.#lookupTimeout.nextDelayMs();
+    const timeoutMs = withDistance(this.#context.runtime, this.#lookupTimeout.nextDelayMs());
     const { addresses } = await this.send(
       broker ? addressOf(broker) : '',
       lockService.findLockCoordinators,

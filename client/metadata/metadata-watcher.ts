@@ -19,6 +19,7 @@ import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
+import { withDistance } from '../connection/distance.ts';
 import { isDenial } from '../errors.ts';
 import { waitForCallback } from '../waiting.ts';
 import { addressOf, applyUpdate, type ClusterView, emptyView } from './cluster-view.ts';
@@ -179,10 +180,15 @@ export class MetadataWatcher {
    * A timeout drops the channel and fails its other calls too, so the timeout adapts to slow links.
    */
   #startResponseTimer(subscription: Subscription): void {
-    const { clock } = this.#options.runtime;
+    const { runtime } = this.#options;
+    const { clock } = runtime;
     this.#responseTimer?.cancel();
     this.#responseTimer = clock.after(
-      this.#responseTimeout.start(clock.now(), this.#failures),
+      withDistance(
+        runtime,
+        this.#responseTimeout.start(clock.now(), this.#failures),
+        subscription.address,
+      ),
       () => {
         this.#responseTimer = undefined;
         this.#disconnect(
@@ -341,6 +347,7 @@ class BrokerRotation {
   }
 }
 
+/** A new client has measured no round trip yet, so from very far away it may need a second attempt. */
 const baseTimeoutMs = 1_000;
 /**
  * Failures stretch the timeout up to this factor: a handshake and a snapshot are slow from far

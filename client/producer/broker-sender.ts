@@ -83,8 +83,8 @@ export class BrokerSender implements PartitionLeader {
     this.address = options.address;
     this.reachability = new BrokerReachability(options);
     this.#options = options;
-    const { clock, channels, probeAfterMs } = options;
-    this.#liveness = new LivenessMonitor(clock, channels.headers, probeAfterMs);
+    const { clock, channels, probeAfterMs, roundTripMs } = options;
+    this.#liveness = new LivenessMonitor(clock, channels.headers, probeAfterMs, roundTripMs);
     this.#pumpSoon = oncePerTick(clock, () => this.pump());
   }
 

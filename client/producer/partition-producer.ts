@@ -53,6 +53,7 @@ export interface PartitionHost {
 
 /** The sender for a partition's leader, implemented by `BrokerSender`. */
 export interface PartitionLeader {
+  readonly address: string;
   readonly bytesInFlight: number;
   enqueue(partition: PartitionProducer): void;
   abandon(partition: PartitionProducer): void;

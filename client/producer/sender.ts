@@ -22,7 +22,7 @@ import {
 } from './partition-producer.ts';
 import { type ProducerSettings, sweepIntervalMs } from './producer-options.ts';
 
-/** How long to wait for a former leader's responses before retrying at the new one. */
+/** How long beyond a round trip to wait for a former leader's responses, before retrying at the new one. */
 const formerLeaderGraceMs = 100;
 
 interface SenderHooks {
@@ -186,7 +186,9 @@ export class Sender {
   }
 
   #abandonLater(previous: PartitionLeader, partition: PartitionProducer): void {
-    const timer = this.#context.runtime.clock.after(formerLeaderGraceMs, () => {
+    const { runtime } = this.#context;
+    const graceMs = formerLeaderGraceMs + Math.floor(roundTripMs(runtime, previous.address));
+    const timer = runtime.clock.after(graceMs, () => {
       this.#timers.delete(timer);
       previous.abandon(partition);
     });

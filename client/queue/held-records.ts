@@ -17,7 +17,10 @@ interface HoldingLimits {
 const maxBufferedBytes = 16 * 1024 * 1024;
 /** Stops a worker from running ever further ahead of a broker that confirms nothing. */
 const maxUnconfirmed = 50_000;
-/** How long a record beyond `prefetch` may wait here before it is returned for other workers. */
+/**
+ * How long a record beyond `prefetch` may wait here before it is returned for other workers. It is
+ * their delay that this limits, so it does not grow with this worker's round trip.
+ */
 const maxSurplusMs = 250;
 const maxSweepIntervalMs = 250;
 

@@ -8,6 +8,7 @@ import { type WorkerContext, warnStalled } from './worker-context.ts';
 
 /** Long enough to give up on a frozen coordinator and find its successor. */
 const heartbeatTimeoutMs = 15_000;
+/** Uses the heartbeats' open connection. */
 const leaveTimeoutMs = 3_000;
 const retryDelayMs = 500;
 

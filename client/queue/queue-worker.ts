@@ -78,7 +78,7 @@ export interface QueueRunOptions {
 export type JobHandler<Item = ReadRecord> = (job: Job<Item>, signal: AbortSignal) => unknown;
 
 const maxJobs = 10_000;
-/** How long closing waits for the coordinator after the jobs are done. */
+/** How long closing waits for the coordinator after the jobs are done. Its connection is open. */
 const leaveGraceMs = 3_000;
 
 /**

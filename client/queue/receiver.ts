@@ -24,6 +24,7 @@ import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { stallMs } from '../client-log.ts';
+import { withDistance } from '../connection/distance.ts';
 import { isDenial, isTransient } from '../errors.ts';
 import { addressOf, leaderOf } from '../metadata/cluster-view.ts';
 import { scanBatches } from '../reader/fetch-buffer.ts';
@@ -137,7 +138,7 @@ export class Receiver {
 
   /** Releases whatever the worker still holds, including records whose response was lost. */
   async close(): Promise<void> {
-    const { channels, metadata, queue, memberId } = this.#context;
+    const { channels, metadata, queue, memberId, runtime } = this.#context;
     this.#stopWatching();
     for (const channel of this.#channels.values()) channels.drop(channel);
     const leaders = [...this.#sources.values(), ...this.#lost.values()].flatMap(
@@ -149,7 +150,7 @@ export class Receiver {
           address,
           deliveryService.releaseWorker,
           { queue, memberId },
-          { timeoutMs: releaseTimeoutMs },
+          { timeoutMs: withDistance(runtime, releaseTimeoutMs, address) },
         ),
       ),
     );

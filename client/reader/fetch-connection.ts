@@ -58,7 +58,8 @@ export class FetchConnection implements CreditHolder {
     this.address = options.address;
     const { nodeId, monitors, clock, channels } = options;
     this.#liveness =
-      monitors.get(nodeId) ?? new LivenessMonitor(clock, channels.headers, probeAfterMs);
+      monitors.get(nodeId) ??
+      new LivenessMonitor(clock, channels.headers, probeAfterMs, options.roundTripMs);
     monitors.set(nodeId, this.#liveness);
     this.#liveness.recordSend(clock.now());
     this.#sendSoon = oncePerTick(clock, () => this.#send());

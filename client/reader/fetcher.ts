@@ -16,6 +16,7 @@ import type { NodeId } from '../../proto/model/ids.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { oncePerTick } from '../../proto/runtime/tick.ts';
 import { describeCause, stallMs } from '../client-log.ts';
+import { withDistance } from '../connection/distance.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { SharedBackoff } from '../context/shared-backoff.ts';
 import { type ClusterView, leaderOf } from '../metadata/cluster-view.ts';
@@ -374,9 +375,10 @@ export class Fetcher {
     this.#connections.checkLiveness(nowMs);
     for (const state of this.#states.values()) this.#warnIfStalled(state, nowMs);
     if (this.#options.readFrom !== 'nearest') return;
+    const allowedMs = withDistance(this.#options.context.runtime, laggingMs);
     for (const state of this.#states.values()) {
       const { connection } = state;
-      if (connection === undefined || !isLagging(state, nowMs)) continue;
+      if (connection === undefined || !isLagging(state, nowMs - allowedMs)) continue;
       state.avoided.set(connection.nodeId, nowMs + avoidMs);
       this.#switchReplica(state, connection);
     }
@@ -434,11 +436,11 @@ function shouldRetry(state: FetchState, error: ReadFailure, nowMs: number): bool
   return nowMs - (state.unknownSinceMs ?? nowMs) < unknownPartitionTimeoutMs;
 }
 
-/** True if the broker has credit, but has sent nothing for this attempt in a while. */
+/** True if the broker has credit, but has sent nothing for an attempt that began by `sinceMs`. */
 function isLagging(
   { cursor, connection, hasResponse, startedMs }: FetchState,
-  nowMs: number,
+  sinceMs: number,
 ): boolean {
   const hasCredit = connection !== undefined && connection.credit > 0;
-  return hasCredit && !cursor.isDone && !hasResponse && nowMs - startedMs >= laggingMs;
+  return hasCredit && !cursor.isDone && !hasResponse && startedMs <= sinceMs;
 }

@@ -10,6 +10,7 @@ import { compressionNames } from '../../proto/records/compression-id.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
+import { withDistance } from '../connection/distance.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import type { OffsetLevel } from '../context/list-offsets-batcher.ts';
 import { awaitTopic, topicLookupTimeoutMs } from '../context/topic-lookup.ts';
@@ -235,7 +236,8 @@ export class Reader<Item = ReadRecord> implements AsyncIterable<Item>, AsyncDisp
       this.#stopWatching = this.#context.metadata.onChange(() =>
         this.#addNewPartitions(topic.topicId),
       );
-    const timeout = sleep(this.#context.runtime.clock, resolveAllTimeoutMs, signal);
+    const { runtime } = this.#context;
+    const timeout = sleep(runtime.clock, withDistance(runtime, resolveAllTimeoutMs), signal);
     await Promise.race([Promise.all(resolving.values()), timeout]);
     // Add all in one tick, or the first broker would get all the credit and might never use it.
     for (const [cursor, resolved] of resolving)

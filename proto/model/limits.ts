@@ -25,7 +25,8 @@ export const limits = {
    */
   maxCoalescedBytes: 1 * MiB,
 
-  // gRPC connections and calls
+  // gRPC connections and calls. Their times, and those of Kafka connections, are fixed because most
+  // apply before anything is measured. Each leaves room for over ten round trips of 300 ms.
 
   /** The initial HTTP/2 receive window of a connection and of each of its streams. */
   rpcWindowBytes: 1 * MiB,
@@ -70,7 +71,10 @@ export const limits = {
   maxRpcConnectionsPerAddress: 1024,
   /** Time for a new connection to finish its TLS handshake or, in plaintext, to begin HTTP/2. */
   maxRpcHandshakeMs: 10_000,
-  /** The interval between keepalive pings, and how long to wait for each acknowledgement. */
+  /**
+   * The interval between keepalive pings, and how long to wait for each acknowledgement. On a slow
+   * link the window shrinks, so that a ping does not wait that long behind data.
+   */
   rpcKeepaliveMs: 10_000,
   rpcKeepaliveTimeoutMs: 5_000,
   /** A client connection without calls or requests is closed after this time. */
@@ -119,7 +123,10 @@ export const limits = {
   maxKafkaLargeRequestsBytes: 128 * MiB,
   /** While such requests wait, one that arrives too slowly to complete in this time is dropped. */
   maxKafkaContendedTransferMs: 30_000,
-  /** Produce requests in flight per connection, and their bytes. Above either, reading pauses. */
+  /**
+   * Produce requests in flight per connection, and their bytes. Above either, reading pauses. Only
+   * those that have arrived count, so a long link does not use them up.
+   */
   maxKafkaPipelinedRequests: 1024,
   maxKafkaPipelinedBytes: 16 * MiB,
   /** Unread response bytes per connection. Above this, its next request waits. */

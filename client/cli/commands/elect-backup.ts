@@ -25,7 +25,11 @@ export async function compareWithBackup(
   const contested = elections.filter(({ candidates }) => candidates.length > 0);
   if (contested.length === 0) return;
   const backup = await calls
-    .call(adminService.describeBackup, { topic }, { timeoutMs, signal })
+    .call(
+      adminService.describeBackup,
+      { topic },
+      { timeoutMs: calls.withDistance(timeoutMs), signal },
+    )
     .catch(() => undefined);
   const point = backup?.points.at(-1)?.sequence;
   if (backup === undefined || point === undefined) return;

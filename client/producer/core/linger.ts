@@ -38,7 +38,7 @@ const distance = { fromMs: 10, maxFactor: 4 };
 const batchCostBytes = 128 * 1024;
 /**
  * Lingering longer makes requests needlessly large under high load, and adds latency under low
- * load.
+ * load. It trades CPU against latency, so it is the same at any distance.
  */
 export const maxLingerMs = 3;
 

@@ -167,6 +167,7 @@ export class GrpcConnector implements RpcConnector {
 
 /** grpc-js sees a batch as one message, so the inner frame headers count towards its limit. */
 const batchSlackBytes = 64 * 1024;
+/** Pauses between attempts. They do not limit how long an attempt may take. */
 const minReconnectMs = 50;
 const maxReconnectMs = 1000;
 

@@ -78,7 +78,10 @@ export interface GrpcServerLimits {
   readonly keepaliveTimeoutMs?: number;
 }
 
-/** How long a stopping server waits for the statuses of cancelled calls to be delivered. */
+/**
+ * How long a stopping server waits for the statuses of cancelled calls to be delivered. A distant
+ * client that misses one sees a lost connection, which it handles in the same way.
+ */
 const finalStatusGraceMs = 250;
 
 export class GrpcServer implements RpcServer {

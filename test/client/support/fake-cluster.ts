@@ -57,6 +57,8 @@ export class FakeCluster {
   readonly time = new VirtualTime();
   /** One-way network latency. */
   latencyMs = 0.1;
+  /** What the clients' pings report. */
+  measuredRoundTripMs = 0;
   readonly network = new MemoryRpcNetwork({ latencyMs: () => this.latencyMs });
   readonly random = new SeededRandom(1);
   readonly brokers = new Map<NodeId, FakeBroker>();
@@ -288,6 +290,7 @@ export class FakeCluster {
       clock: this.clientClock,
       random: this.random.fork(`client ${this.#runtimeCount++}`),
       connector: this.network.host('client', this.clientClock).connector,
+      measuredRoundTripMs: () => this.measuredRoundTripMs,
       warn: (text, { code }) => this.warnings.push(`${code}: ${text}`),
     };
   }

@@ -15,7 +15,7 @@ import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
-import { connectHosts } from './sim-network.ts';
+import { clientRoundTripMs, connectHosts } from './sim-network.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
 import { machineOf } from './variants/machines.ts';
@@ -132,7 +132,8 @@ export class SimCluster {
       preempt: this.world.preemptionOf(name),
     });
     this.#clientClocks.set(name, clock);
-    return { clock, random, connector: this.rpc.host(name, clock).connector };
+    const measuredRoundTripMs = (address?: string) => clientRoundTripMs(this.network, address);
+    return { clock, random, measuredRoundTripMs, connector: this.rpc.host(name, clock).connector };
   }
 
   /** Opens a raw Kafka connection to a broker. */

@@ -38,6 +38,18 @@ export function connectHosts(world: World, base: MemoryDelay, network: Network):
   return rpc;
 }
 
+/** What a client's pings would measure: the round trip to one node, or else the longest. */
+export function clientRoundTripMs(network: Network, address = ''): number {
+  const node = hostOf(address.split(':')[0] ?? '');
+  const routes = network.routes.filter(
+    ({ from, to }) => from === 'client' && (to === node || node === 'client'),
+  );
+  return Math.max(
+    0,
+    ...routes.map(({ to, state }) => state.delayMs + network.route(to, 'client').state.delayMs),
+  );
+}
+
 /** Node 1 runs on `host-1`. Every other name is a client's. */
 function hostOf(name: string): Host {
   return name.startsWith('host-') ? Number(name.slice('host-'.length)) : 'client';

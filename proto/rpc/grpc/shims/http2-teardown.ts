@@ -9,6 +9,7 @@ export interface ClosingSocket {
   once(event: 'close', listener: () => void): unknown;
 }
 
+/** No call is left by then, so cutting short the goodbye of a distant peer loses nothing. */
 const lingerMs = 1_000;
 
 /**
