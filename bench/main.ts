@@ -8,6 +8,7 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
   compare: async () => (await import('./compare/bench.ts')).compareBench,
   consume: async () => (await import('./consume/bench.ts')).consumeBench,
   costs: async () => (await import('./costs/bench.ts')).costsBench,
+  distance: async () => (await import('./distance/bench.ts')).distanceBench,
   failover: async () => (await import('./failover/bench.ts')).failoverBench,
   tiered: async () => (await import('./tiered/bench.ts')).tieredBench,
   locks: async () => (await import('./locks/bench.ts')).locksBench,
