@@ -1,5 +1,14 @@
 /** Describes the states of a broker's logs that only an operator can end, for health and the console. */
 
+/** One broker's counts, each with the names of some that the reader may see. */
+export interface StorageFindings {
+  readonly haltedReplicas: number;
+  readonly haltedPartitions: readonly string[];
+  readonly quarantinedLogs: number;
+  readonly damagedRanges: number;
+  readonly damagedOffsets: readonly string[];
+}
+
 const guide = 'docs/operations/damaged-storage.md';
 
 /** `examples` names some of the partitions, as far as the reader may see them. */

@@ -1,4 +1,3 @@
-import type { StorageFindings } from '../../../proto/generated/highwater/v1/admin.ts';
 import {
   defaultPartitionCount,
   defaultReplicaCount,
@@ -16,6 +15,7 @@ import {
 } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
+import type { StorageFindings } from '../../../proto/model/storage-findings.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { topicState } from '../../../proto/model/topic-state.ts';

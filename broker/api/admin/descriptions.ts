@@ -1,6 +1,5 @@
 /** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
 
-import type { StorageFindings } from '../../../proto/generated/highwater/v1/admin.ts';
 import { viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   isColocated,
@@ -30,6 +29,7 @@ import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
+import type { StorageFindings } from '../../../proto/model/storage-findings.ts';
 import {
   describeTopicSettings,
   noDefaults,
