@@ -3,7 +3,7 @@ import {
   describeDamagedRanges,
   describeHaltedReplicas,
   describeQuarantinedLogs,
-} from '../../../proto/model/storage-findings.ts';
+} from '../../../proto/console/storage-findings.ts';
 import { EventList } from '../components/event-list.tsx';
 import { Toggle } from '../components/forms.tsx';
 import {
