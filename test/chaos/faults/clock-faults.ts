@@ -3,7 +3,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { oneOf } from '../../fuzz/random.ts';
 import { type FaultContext, reach, recoveryTimeoutMs } from './fault.ts';
 
-const jumpsMs = [5_000, 3_600_000, 30 * 86_400_000];
+/** A broker whose clock is over an hour behind refuses records, since their timestamps are too far ahead. */
+const jumpsMs = [-600_000, -5_000, 5_000, 3_600_000, 30 * 86_400_000];
 
 /** The monotonic clock that all processes on the machine share. */
 const now = (): number => Number(process.hrtime.bigint() / 1_000_000n);
@@ -21,7 +22,7 @@ export async function jumpClock({
   const node = cluster.node(context.node);
   // A process that is still loading would miss the message.
   await node.ready(recoveryTimeoutMs);
-  const wallSkewMs = oneOf(random, jumpsMs) * oneOf(random, [1, -1]);
+  const wallSkewMs = oneOf(random, jumpsMs);
   const fromMs = now();
   node.send({ wallSkewMs });
   await sleep(durationMs);
