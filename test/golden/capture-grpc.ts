@@ -16,7 +16,7 @@ export async function captureGrpc(): Promise<readonly SavedCall[]> {
   await capture({
     addresses: (at) => ({ listen: at(1), 'advertised-listen': at(0), 'peer-listen': at(2) }),
     voterAddress: 2,
-    proxy: (port) => grpcProxy(port(0), port(1), calls),
+    proxy: (port) => grpcProxy(port(0), () => port(1), calls),
     work: (at) => callEveryMethod(capturedIds.map((id) => at(id, 0))),
   });
   return calls.map(({ path, there, back, trailers }) => ({

@@ -17,15 +17,15 @@ export interface GrpcCall {
   trailers: Readonly<Record<string, string>>;
 }
 
-/** Forwards every call to the target port and records it in `calls`. */
+/** Forwards every call to the port that `target` returns, and records it in `calls`. */
 export async function grpcProxy(
   listen: number,
-  target: number,
+  target: () => number,
   calls: GrpcCall[],
 ): Promise<Http2Server> {
   const server = createServer();
   server.on('session', (session) => {
-    const upstream = connect(`http://127.0.0.1:${target}`);
+    const upstream = connect(`http://127.0.0.1:${target()}`);
     upstream.on('error', () => session.destroy()).on('close', () => session.destroy());
     session.on('error', () => upstream.destroy()).on('close', () => upstream.destroy());
     session.on('stream', (from: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
