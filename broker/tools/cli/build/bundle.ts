@@ -4,7 +4,8 @@
  * The library entry points stay as `tsc` emitted them, with a CommonJS copy for Jest.
  */
 
-import { chmodSync, copyFileSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { posix } from 'node:path';
 import { build } from 'esbuild';
 import { consoleGuides } from '../../../../proto/console/guides.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
@@ -70,5 +71,11 @@ await build({
   format: 'esm',
   target: 'es2022',
 });
-for (const name of consoleGuides)
-  copyFileSync(packagePath(`docs/operations/${name}`), packagePath(`dist/client/console/${name}`));
+// Nodes serve the guides as plain text and without the other pages, so links become paths in the docs.
+for (const name of consoleGuides) {
+  const text = readFileSync(packagePath(`docs/operations/${name}`), 'utf8').replaceAll(
+    /\[([^\]]+)\]\((?!https?:|#)([^)]+)\)/g,
+    (_, label: string, target: string) => `${label} (${posix.join('docs/operations', target)})`,
+  );
+  writeFileSync(packagePath(`dist/client/console/${name}`), text);
+}
