@@ -114,7 +114,7 @@ export function trimCopy(copy: Copy, from: Offset, to: Offset): Buffer[] | undef
   return parts;
 }
 
-/** What a replica said about the first offset of a range. */
+/** A replica's response about the first offset of a range. */
 export interface Reply {
   readonly status: 'intact' | 'damaged' | 'absent' | 'unspecified';
   readonly highWatermark: number;

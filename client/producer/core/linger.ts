@@ -27,7 +27,7 @@ interface LeaderLoad {
 /** Per leader. */
 const maxRequestsInFlight = 64;
 /**
- * What is on the wire does not load the leader, so the limits on requests in flight grow with the
+ * Data in transit puts no load on the leader, so the limits on requests in flight grow with the
  * round trip beyond `fromMs`. At most they allow as much as the largest HTTP/2 window.
  */
 const distance = { fromMs: 10, maxFactor: 4 };

@@ -39,7 +39,7 @@ interface Damage {
   readonly last?: LogPosition | undefined;
 }
 
-/** What a damaged store still has intact beyond the damage. */
+/** The data that a damaged store still has intact beyond the damage. */
 export interface Salvaged {
   /** In index order. */
   readonly fragments: readonly LogFragment[];

@@ -34,7 +34,7 @@ import { onArrival, type ServerHttp2Stream } from './shims/server-internals.ts';
 const noErrorCode = 0;
 /** The HTTP/2 error code that gRPC clients report as RESOURCE_EXHAUSTED. */
 const enhanceYourCalm = 11;
-/** What any paused stream may hold: its initial window, and what Node reads before it pauses. */
+/** Bytes that any paused stream may hold: its initial window, plus Node's read-ahead. */
 const unchargedBacklogBytes = limits.rpcWindowBytes + 128 * 1024;
 
 /** State captured from an HTTP/2 stream before grpc-js turns it into a call. */
@@ -64,7 +64,7 @@ export class GrpcServerTransport implements ServerTransport {
   readonly #options: ServerTransportOptions;
   readonly #requestMemory: BudgetAccount;
   readonly #responseMemory: BudgetAccount;
-  /** What the stream has received but not read. That stays in memory until the stream is gone. */
+  /** Bytes received but not yet read. They stay in memory until the stream is destroyed. */
   readonly #backlogMemory: BudgetAccount;
   readonly #flags = new CompressionFlags();
   readonly #direct: DirectStream | undefined;
