@@ -188,7 +188,8 @@ export class GrpcServerTransport implements ServerTransport {
 
   #onData(chunk: Buffer): void {
     if (this.#options.decompress !== undefined) this.#flags.scan(chunk);
-    this.#options.window?.onData(chunk.length);
+    // The bytes of a refused call are read too, but must not win a stranger a share of the windows.
+    if (this.#admitted?.isAuthenticated) this.#options.window?.onData(chunk.length);
     this.#countBacklog();
     this.#requestMemory.charge(chunk.length);
     if (this.#admitted?.isAuthenticated !== false) return;

@@ -3,8 +3,9 @@ import { constants } from 'node:http2';
 import type { Writable } from 'node:stream';
 import { Client, type ClientOptions, credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
-import type { GrpcServerLimits } from '../../../../proto/rpc/grpc/server.ts';
+import type { GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
 import type { RpcStream } from '../../../../proto/runtime/rpc.ts';
 import { longLink } from '../../../support/rpc/long-link.ts';
 import { chat, echo } from '../raw-methods.ts';
@@ -18,8 +19,8 @@ const same = (bytes: Buffer): Buffer => bytes;
 const patiently = { timeout: 30_000 };
 
 /** A server that discards requests. It reads only the first stream, until that is paused. */
-async function distantServer(overrides: GrpcServerLimits = {}) {
-  const fixture = new GrpcFixture({ limits: overrides });
+async function distantServer(options: Partial<GrpcServerOptions> = {}) {
+  const fixture = new GrpcFixture(options);
   onTestFinished(() => fixture.close());
   const streams: RpcStream<Buffer>[] = [];
   const received = { bytes: 0 };
@@ -76,6 +77,28 @@ describe('a stock grpc-js client far from the server', () => {
   });
 });
 
+describe('a client without credentials', () => {
+  it('gets no larger window, however much it sends with calls that are refused', async () => {
+    const { link } = await distantServer({
+      authenticate() {
+        throw new HighwaterError('UNAUTHENTICATED', 'no credentials');
+      },
+    });
+    const raw = new RawClient(link.port);
+    onTestFinished(() => raw.close());
+    const windows = new Set<number | undefined>();
+    raw.session.on('remoteSettings', () =>
+      windows.add(raw.session.remoteSettings.initialWindowSize),
+    );
+    const body = frame(Buffer.alloc(16_000));
+    const call = async (): Promise<void> => {
+      for (let calls = 0; calls < 6; calls++) await raw.call(echo.path, body);
+    };
+    await Promise.all(Array.from({ length: 64 }, call));
+    expect([...windows]).toEqual([limits.rpcWindowBytes]);
+  });
+});
+
 describe('a connector', () => {
   it('measures the round trip to a server when it connects', async () => {
     const { fixture, link } = await distantServer();
@@ -86,7 +109,7 @@ describe('a connector', () => {
 
 describe('a connection whose window has grown', () => {
   async function grownConnection(maxReceiveBytes: number) {
-    const server = await distantServer({ maxReceiveBytes });
+    const server = await distantServer({ limits: { maxReceiveBytes } });
     const raw = new RawClient(server.link.port);
     onTestFinished(() => raw.close());
     const first = raw.open(chat.path);
