@@ -1,6 +1,6 @@
 /** Measures the round trip of each peer link, and keeps one estimate per peer. */
 import type { IncarnationId, NodeId } from '../model/ids.ts';
-import { RoundTripEstimate } from '../model/round-trip.ts';
+import { maxRoundTripMs, RoundTripEstimate } from '../model/round-trip.ts';
 import type { PeerIdentity, PeerRoundTrip, RoundTrips } from '../runtime/link.ts';
 import { encodeTimedHeartbeat, readTimedHeartbeat } from './frame.ts';
 
@@ -66,7 +66,8 @@ export class PeerRoundTrips implements RoundTrips {
   }
 
   to(node: NodeId): number | undefined {
-    return this.#peers.get(node)?.estimate.ms;
+    const ms = this.#peers.get(node)?.estimate.ms;
+    return ms && Math.min(ms, maxRoundTripMs);
   }
 
   connected(): PeerRoundTrip[] {

@@ -1,5 +1,8 @@
 /** Estimates the round trip of a connection, for the timeouts that must follow the distance. */
 
+/** A longer time is a stall rather than a distance, and must not stretch timeouts without bound. */
+export const maxRoundTripMs = 1_000;
+
 /**
  * The shortest of the latest samples. A pause, a busy event loop or a queue can only lengthen a
  * sample, so the shortest is the closest to the network's own delay. The estimate falls at once, and

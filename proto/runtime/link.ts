@@ -61,7 +61,10 @@ export interface LinkEndpoint {
 
 /** The network's round trip to each peer, without pauses and queueing at either end. */
 export interface RoundTrips {
-  /** Known from the first handshake on, and kept while the peer is disconnected. */
+  /**
+   * For timeouts, so it is at most a second. Known from the first handshake on, and kept while the
+   * peer is disconnected.
+   */
   to(node: NodeId): number | undefined;
   /** The peers that have a link to this node, by ID. */
   connected(): PeerRoundTrip[];

@@ -1,13 +1,11 @@
 /** The round trips to the servers that a connector is connected to, measured with HTTP/2 pings. */
-import { RoundTripEstimate } from '../../model/round-trip.ts';
+import { maxRoundTripMs, RoundTripEstimate } from '../../model/round-trip.ts';
 import type { Clock } from '../../runtime/clock.ts';
 
 /** Few, because an idle connection pings only every ten seconds. */
 const keptSamples = 3;
 /** Keepalive pings measure every open connection several times within this time. */
 const lifetimeMs = 60_000;
-/** A longer time is a stall rather than a distance, and must not stretch timeouts without bound. */
-const maxRoundTripMs = 1_000;
 
 export class ServerRoundTrips {
   readonly #clock: Clock;

@@ -73,6 +73,15 @@ describe('the round trip of a peer link', () => {
     expect([measured(), [...reported]]).toEqual([[2, 2], [2]]);
   });
 
+  test('is listed in full, but counts as at most a second for timeouts', async () => {
+    const { a, measured } = await link(2);
+    await world.time.advance(1_000);
+    setRoundTrip(1_800);
+    await world.time.advance(15_000);
+    expect(a.endpoint.roundTrips.connected()).toEqual([{ peer: 2, roundTripMs: 1_800 }]);
+    expect(measured()).toEqual([1_000, 1_000]);
+  });
+
   test('is kept, but no longer listed, when the peer is gone, and starts afresh with its next process', async () => {
     const { a, b } = await link(2);
     const { roundTrips } = a.endpoint;
