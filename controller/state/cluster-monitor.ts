@@ -27,6 +27,7 @@ import {
   msUntilNextExpiry,
   recordDisconnect,
   recordDisk,
+  recordFailedProbe,
   recordRefusal,
   renewSession,
 } from './core/brokers/sessions.ts';
@@ -155,9 +156,14 @@ export class ClusterMonitor implements MetadataWatcher {
 
   #onProbeResult({ nodeId, brokerEpoch }: BrokerImage, result: ProbeResult): void {
     if (this.#image.brokers.get(nodeId)?.brokerEpoch !== brokerEpoch) return;
-    if (result === 'alive') this.recordContact(nodeId, brokerEpoch);
-    else if (result === 'gone') recordRefusal(this.maintenance.sessions, nodeId);
-    if (result === 'gone' && this.#options.isActive()) this.#runMaintenance();
+    if (result === 'alive') return this.recordContact(nodeId, brokerEpoch);
+    const { sessions } = this.maintenance;
+    if (result === 'unknown') {
+      this.#advanceSessionClock();
+      return recordFailedProbe(sessions, nodeId, this.#options.roundTrips.to(nodeId));
+    }
+    recordRefusal(sessions, nodeId);
+    if (this.#options.isActive()) this.#runMaintenance();
   }
 
   /** Records a broker's election reports, and commits any elections that they decide. */

@@ -158,6 +158,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectResetsHarmless(module.oneVoter, 140, 3),
     (module) => module.expectResetsHarmless(module.threeVoters, 300, 12),
     (module) => module.expectMemberKeepsPartitions(300),
+    (module) => module.expectSecondResetHarmless(140),
   ]),
   {
     name: 'lease',

@@ -8,7 +8,19 @@ export const distanceMutants: readonly Mutant[] = [
     name: 'distance/fixed-reconnect-grace',
     rule: '6.8',
     breaks: 'A distant broker gets no more time to reconnect than a near one.',
-    patches: [{ file: sessions, find: '+ reconnectMs(roundTripMs)', replace: '' }],
+    patches: [
+      {
+        file: sessions,
+        find: 'reconnectGraceMs + reconnectMs(roundTripMs)',
+        replace: 'reconnectGraceMs',
+      },
+    ],
+  },
+  {
+    name: 'distance/one-attempt-to-reconnect',
+    rule: '6.8',
+    breaks: 'A broker whose reconnection is reset too gets no time for another.',
+    patches: [{ file: sessions, find: 'clockMs + reconnectMs(roundTripMs)', replace: '0' }],
   },
   {
     name: 'distance/wait-despite-refusal',
@@ -20,7 +32,7 @@ export const distanceMutants: readonly Mutant[] = [
     name: 'distance/wait-out-session-after-close',
     rule: '6.8',
     breaks: 'A dead broker behind a proxy keeps its whole session.',
-    patches: [{ file: sessions, find: '+ reconnectMs(roundTripMs)', replace: '+ Infinity' }],
+    patches: [{ file: sessions, find: 'sessions.reconnectGraceMs +', replace: 'Infinity +' }],
   },
   {
     name: 'distance/step-down-during-reconnect',

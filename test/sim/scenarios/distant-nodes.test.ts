@@ -5,6 +5,7 @@ import {
   expectKillNoticed,
   expectMemberKeepsPartitions,
   expectResetsHarmless,
+  expectSecondResetHarmless,
   expectTransferSucceeds,
   expectUnrefusedDeathNoticed,
   oneVoter,
@@ -23,6 +24,10 @@ describe('connection resets between healthy nodes', () => {
     'cause no fencing, election, ISR shrink or rebalance with %s at %i ms',
     { tags: 'slow' },
     (_, roundTripMs, roles) => expectResetsHarmless(roles, roundTripMs, 12),
+  );
+
+  it('cause no fencing if one interrupts the reconnection after another', { tags: 'slow' }, () =>
+    expectSecondResetHarmless(140),
   );
 });
 

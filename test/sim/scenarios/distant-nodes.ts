@@ -75,6 +75,20 @@ export async function expectResetsHarmless(
   deepStrictEqual(await observe(), before, `6.8 resets at ${roundTripMs} ms harmed healthy nodes`);
 }
 
+/** A second reset breaks the connections that were to replace the first ones, at each stage in turn. */
+export async function expectSecondResetHarmless(roundTripMs: number): Promise<void> {
+  const { world, cluster } = await startDistant(oneVoter, roundTripMs);
+  for (let gap = 0.25; gap < 5; gap += 0.25) {
+    await world.time.advance(3_000);
+    cluster.network.reset(2, 'nodes');
+    await world.time.advance(gap * roundTripMs);
+    cluster.network.reset(2, 'nodes');
+  }
+  await world.time.advance(3_000);
+  const fencings = world.reached.get('broker-fenced') ?? 0;
+  strictEqual(fencings, 0, `6.8 two resets at ${roundTripMs} ms fenced a healthy broker`);
+}
+
 /** A killed process refuses connections, which ends its session without any wait. */
 export async function expectKillNoticed(roundTripMs: number): Promise<void> {
   const { cluster, isActive, timeUntil } = await startDistant(oneVoter, roundTripMs);

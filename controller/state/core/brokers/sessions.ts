@@ -107,6 +107,17 @@ export function recordDisconnect(
   contact.reconnectByMs ??= sessions.clockMs + sessions.reconnectGraceMs + reconnectMs(roundTripMs);
 }
 
+/**
+ * The controller's own attempt to reconnect failed without a refusal. A second reset may have broken
+ * the broker's attempt too, so the broker gets the round trips for another.
+ */
+export function recordFailedProbe(sessions: SessionsState, nodeId: NodeId, roundTripMs = 0): void {
+  const { clockMs, contacts } = sessions;
+  const contact = contacts.get(nodeId);
+  if (contact?.reconnectByMs === undefined || clockMs >= contact.reconnectByMs) return;
+  contact.reconnectByMs = Math.max(contact.reconnectByMs, clockMs + reconnectMs(roundTripMs));
+}
+
 /** The broker's address refused a connection, or another process answered there. */
 export function recordRefusal(sessions: SessionsState, nodeId: NodeId): void {
   const contact = sessions.contacts.get(nodeId);

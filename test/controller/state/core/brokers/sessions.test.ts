@@ -7,6 +7,7 @@ import {
   expiredSessions,
   msUntilNextExpiry,
   recordDisconnect,
+  recordFailedProbe,
   recordRefusal,
   renewSession,
 } from '../../../../../controller/state/core/brokers/sessions.ts';
@@ -64,6 +65,21 @@ describe('broker session', () => {
     expect(expired()).toEqual([]);
     advanceSessionClock(sessions, 1);
     expect(expired()).toContain(2);
+  });
+
+  it.each([
+    ['starts the round trips again', 100, 300, 900],
+    ['does not delay the end for a near broker', 1, 50, 206],
+  ])('%s when a probe fails', (_, roundTripMs, failedMs, endMs) => {
+    const { sessions, expired } = startSessions();
+    recordDisconnect(sessions, nodeId(2), roundTripMs);
+    advanceSessionClock(sessions, failedMs);
+    for (const node of [2, 3]) recordFailedProbe(sessions, nodeId(node), roundTripMs);
+    advanceSessionClock(sessions, endMs - failedMs - 1);
+    expect(expired()).toEqual([]);
+    advanceSessionClock(sessions, 1);
+    recordFailedProbe(sessions, nodeId(2), roundTripMs);
+    expect(expired()).toEqual([2]);
   });
 
   it('expires immediately when a reconnect is refused', () => {
