@@ -88,6 +88,7 @@ export class ClusterMember {
   /** The history under which the logs were written. It advances only while the replicas are open. */
   #history: History;
   #historyTimer: Timer | undefined;
+  #isClosed = false;
 
   constructor(options: ClusterMemberOptions, listener: ClusterListener) {
     const { endpoint, clock, logger, nodeId, controllers, voters = [] } = options;
@@ -172,6 +173,7 @@ export class ClusterMember {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#metadata.close();
     this.#historyTimer?.cancel();
     this.membership.close();
@@ -228,7 +230,7 @@ export class ClusterMember {
 
   #updateReplicas(image: MetadataImage): void {
     this.#listener.updateReplicas(image);
-    if (image.history.revision <= this.#history.revision) return;
+    if (this.#isClosed || image.history.revision <= this.#history.revision) return;
     this.#history = image.history;
     this.#historyTimer ??= this.#options.clock.after(saveHistoryEveryMs, () => {
       this.#historyTimer = undefined;
@@ -260,24 +262,21 @@ export class ClusterMember {
     this.#catchUp = new StartupCatchUp(this.#options.nodeId, image, (replica) =>
       this.#listener.hasCopiedBacklog(replica),
     );
-    this.#openReplicas(image, brokerEpoch).then(
-      () => {
-        this.#replicas = 'open';
-        this.#updateReplicas(this.image);
-        this.membership.heartbeatNow();
-      },
-      (error: unknown) => this.#options.onFailure(error),
+    this.#openReplicas(image, brokerEpoch).catch((error: unknown) =>
+      this.#options.onFailure(error),
     );
   }
 
-  /** The new history is stored before the broker is unfenced, and so before it stores any record. */
   async #openReplicas(image: MetadataImage, brokerEpoch: BrokerEpoch): Promise<void> {
-    await this.#listener.openReplicas(
-      image,
-      brokerEpoch,
-      wasAbandoned(this.#history, image.history),
-    );
+    const wereAbandoned = wasAbandoned(this.#history, image.history);
+    await this.#listener.openReplicas(image, brokerEpoch, wereAbandoned);
+    // A shutdown leaves abandoned logs to the next start, which knows them only by the old history.
+    if (this.#isClosed) return;
+    // Store the new one before the broker is unfenced, and so before it stores any record.
     await this.#registration.saveHistory(image.history);
+    this.#replicas = 'open';
+    this.#updateReplicas(this.image);
+    this.membership.heartbeatNow();
   }
 
   /**

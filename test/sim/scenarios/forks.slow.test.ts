@@ -6,6 +6,7 @@ import {
   expectDigestStartsAtLevel2,
   expectForeignChangeHalts,
   expectForkHalts,
+  expectQuarantineResumed,
   expectRollbackNoticed,
 } from './forks.ts';
 
@@ -39,4 +40,6 @@ describe('a fork of the metadata', () => {
     'ends with the records of the history of node %i, and keeps the others',
     expectChosenHistoryReturns,
   );
+
+  it('keeps no log of the other history in use after an early shutdown', expectQuarantineResumed);
 });

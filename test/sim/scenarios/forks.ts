@@ -9,6 +9,7 @@ import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { withMetaStore } from '../cluster/variants/lost-quorum.ts';
+import { filesIn } from '../damage/log-files.ts';
 import { createScraper, startCluster } from './setup.ts';
 
 const combined = Array<'broker,controller'>(3).fill('broker,controller');
@@ -203,6 +204,24 @@ export async function expectChosenHistoryReturns(chosen: 2 | 3): Promise<void> {
   const kept = filesUnder(node(chosen === 2 ? 3 : 2), 'quarantine');
   for (const value of chosen === 2 ? ['after-2', 'refund-2'] : ['late-2', 'invoice-2'])
     ok(kept.includes(value), `S101 record ${value} of the other history was not kept`);
+}
+
+/** Node 3 is shut down while it moves the logs of the other history to quarantine. */
+export async function expectQuarantineResumed(): Promise<void> {
+  const { world, cluster, run, node, start } = await fork();
+  for (const each of cluster.nodes) each.kill();
+  await run(withMetaStore(cluster, node(2), chooseHistory));
+  await start(1, 2);
+  node(3).slowDown(100);
+  node(3).start();
+  const isUnderway = () => filesIn(node(3).disk, '/data/quarantine', /./).length > 0;
+  ok(await world.time.runUntil(isUnderway, 10_000));
+  node(3).restart();
+  await world.time.advance(3_000);
+  node(3).slowDown(0);
+  await start();
+  const kept = filesUnder(node(3), 'quarantine');
+  ok(kept.includes('after-2'), 'S101 a log of the other history stayed in use');
 }
 
 /** The content of the files in a folder of the data directory. */
