@@ -46,6 +46,7 @@ import {
   readBootstrapProposal,
 } from '../cluster/bootstrap-file.ts';
 import { type ControllerProgress, missingControllerVote } from '../cluster/core/readiness.ts';
+import { damagedFile } from '../storage/damaged-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 
@@ -83,6 +84,7 @@ export class ControllerRole {
 
   static async open(options: ControllerRoleOptions): Promise<ControllerRole> {
     const role = new ControllerRole(options, await openRaftStore(options));
+    checkRepairable(options, role.quorum);
     logQuorumProblems(options, role.quorum);
     role.forks.start();
     role.quorum.start();
@@ -365,6 +367,20 @@ function initialVoters({ voters }: Formation, quorum: readonly PeerAddress[]): V
       port: address?.port ?? 0,
     };
   });
+}
+
+/** The only voter would wait forever for another one to repair its Raft log. */
+function checkRepairable(
+  { nodeId, directory: { path }, quorum }: ControllerRoleOptions,
+  { status, state }: Quorum,
+): void {
+  const known = [...quorum, ...status.voters, ...state.salvaged.voters];
+  if (!status.isDamaged || known.some((voter) => voter.nodeId !== nodeId)) return;
+  throw damagedFile(
+    `${path}/meta/data.mdb`,
+    'has lost changes of the metadata, and this node knows no other controller to copy them from',
+    `If there are others, list them in --quorum. Otherwise run "highwater cluster recover --data ${path}" to see what is left`,
+  );
 }
 
 function logQuorumProblems(options: ControllerRoleOptions, { status, state }: Quorum): void {
