@@ -27,7 +27,7 @@ export interface LogMaintenanceOptions {
   };
   /** Whether damaged batches are repaired in place, which any replica may be able to supply. */
   repairsBatches(): boolean;
-  /** Called after a scrub has found corruption and saved a copy of it. */
+  /** Called after a scrub has found corruption. */
   onDamage(driver: PartitionDriver, damage: FoundDamage): void;
   /** Called when a failed replica can accept writes again, or is needed for an election. */
   onRecoverable(driver: PartitionDriver): void;

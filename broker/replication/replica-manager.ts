@@ -17,6 +17,7 @@ import {
   type TopicImage,
 } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
@@ -98,6 +99,7 @@ export class ReplicaManager {
     this.batchRepairs = new BatchRepairs(options, {
       clock: options.node.clock,
       image: () => this.#image,
+      remoteOf: ({ key }) => this.find(key.topicId, key.partition)?.log.remote,
       whileClosed: (log, task) => this.#whileClosed(log.key, task),
       onAttempt: (log, unrepaired) => this.#enqueue(() => this.#afterRepair(log, unrepaired)),
       onReadError: ({ key }, error) =>
@@ -265,15 +267,15 @@ export class ReplicaManager {
   /** Starts a repair. Without a replica to copy from, keeps serving the intact records instead. */
   async #onCorruption(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
     const { topicId, partition } = driver;
-    const hasOthers = this.#repairsBatches || hasRepairSource(driver);
+    const mayRepair = this.#repairsBatches || hasRepairSource(driver);
     this.#options.logger.error(
       'log-damaged',
-      hasOthers
-        ? 'Found corruption in a log; the affected records will be copied from another replica.'
+      mayRepair
+        ? 'Found corruption in a log; looking for an intact copy of the affected records.'
         : 'Found corruption in a log, and no other replica is in sync to repair it from. The intact records are still served.',
       { topicId, partition, ...damage },
     );
-    if (!hasOthers) return driver.log.corruptFiles.requeue(damage.path);
+    if (!mayRepair) return driver.log.corruptFiles.requeue(damage.path);
     const log = this.#assignment(driver) && this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
     if (!this.#repairsBatches) return this.#markDamaged(log, damage.at, false);
@@ -291,12 +293,14 @@ export class ReplicaManager {
   }
 
   async #afterRepair(log: PartitionLog, unrepaired: readonly UnrepairedRange[]): Promise<void> {
+    // Without its last segment a log serves nothing, although only an append would stop its replica.
+    const lacksEnd = unrepaired.length > 0 && !log.isClosed && (await isUnloadable(log));
     if (log.isClosed || this.#assignment(log.key) === undefined) return;
     const { damage } = log;
     const driver = this.find(log.key.topicId, log.key.partition);
     const replica = {
       marker: damage === undefined ? 'none' : damage.isRepairable ? 'repairable' : 'lost-records',
-      hasFailed: driver !== undefined && hasFailedLog(driver) && log.isTruncating,
+      hasFailed: lacksEnd || (driver !== undefined && hasFailedLog(driver) && log.isTruncating),
       isReplaceable: driver !== undefined && hasRepairSource(driver),
     } as const;
     const next = decideNextStep(replica, unrepaired);
@@ -413,6 +417,7 @@ export class ReplicaManager {
       if (verdict === 'truncate') {
         this.#repairTracker.beforeTruncation(log);
         await this.#repair.truncate(replica);
+        this.batchRepairs.retrySoon(log);
       }
       const latest = verdict === 'truncate' ? this.#assignment(key) : assignment;
       if (latest !== undefined) this.#createDriver(log, latest);
@@ -443,6 +448,13 @@ export class ReplicaManager {
       (error: unknown) => this.#options.node.fail(error),
     );
   }
+}
+
+function isUnloadable(log: PartitionLog): Promise<boolean> {
+  return log.segments().then(
+    () => false,
+    (error: unknown) => HighwaterError.from(error).code === 'CORRUPT_LOG',
+  );
 }
 
 /**

@@ -78,7 +78,9 @@ export class ReplicaRepair {
     const agreed = agreedEpoch(log.verifiedEpoch, log.epochs);
     // This may be the only copy of records lost in an unclean election. Leave the truncation to the
     // follower role, which saves a copy.
-    if (predatesUncleanElection(agreed, partition.uncleanEpoch) && !holdsDamage(log)) return;
+    const isOnlyCopy = predatesUncleanElection(agreed, partition.uncleanEpoch);
+    if (isOnlyCopy && !holdsDamage(log)) return;
+    if (isOnlyCopy && log.damage !== undefined) await truncateWithCopy(log, log.damage.at);
     // Deletes nothing, but waits for a deletion in flight, which may move the start past the
     // damage.
     const logStartOffset = await log.deleteRecords(log.logStartOffset);

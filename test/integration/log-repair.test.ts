@@ -132,34 +132,26 @@ describe('replicated log maintenance', () => {
     ['a follower', 'while records are written', 20],
     ['a follower', 'while the partition is idle', 0],
     ['the leader', 'while records are written', 20],
-  ] as const)(
-    'a corrupt segment on %s is quarantined and replicated again %s',
-    (role, _when, more) =>
-      inCluster({}, async ({ client, directory }) => {
-        await fill(client, 200);
-        const leader = await waitForLeader(client, place, 3);
-        const victim = role === 'the leader' ? leader : (leader % 3) + 1;
-        const [first] = await listSegments(directory, victim);
-        await corruptByte(first ?? '');
-        const quarantine = join(directory, `node-${victim}`, 'kept');
-        await until(
-          () => readdir(quarantine).catch(() => []),
-          (names) => names.length > 0,
-          'the corrupt data to be quarantined',
-        );
-        await fill(client, more);
-        await until(
-          async () => {
-            const expectedBytes = await logBytes(directory, (victim % 3) + 1);
-            const repaired = await matchesOtherReplica(directory, victim);
-            return expectedBytes === (await logBytes(directory, victim).catch(() => 0)) && repaired;
-          },
-          (isRepaired) => isRepaired,
-          'the log to be repaired',
-        );
-        await waitForLeader(client, place, 3);
-        expect(await readValues(client)).toHaveLength(200 + more);
-      }),
+  ] as const)('a corrupt segment on %s is repaired %s', (role, _when, more) =>
+    inCluster({}, async ({ client, directory }) => {
+      await fill(client, 200);
+      const leader = await waitForLeader(client, place, 3);
+      const victim = role === 'the leader' ? leader : (leader % 3) + 1;
+      const [first] = await listSegments(directory, victim);
+      await corruptByte(first ?? '');
+      await fill(client, more);
+      await until(
+        async () => {
+          const expectedBytes = await logBytes(directory, (victim % 3) + 1);
+          const repaired = await matchesOtherReplica(directory, victim);
+          return expectedBytes === (await logBytes(directory, victim).catch(() => 0)) && repaired;
+        },
+        (isRepaired) => isRepaired,
+        'the log to be repaired',
+      );
+      await waitForLeader(client, place, 3);
+      expect(await readValues(client)).toHaveLength(200 + more);
+    }),
   );
 
   test('an active segment deleted from a running leader is restored from another replica', () =>

@@ -155,7 +155,7 @@ export interface UnrepairedRange extends DamagedRange {
 export interface DamagedReplica {
   /** The kind of the log's damage marker. */
   readonly marker: 'none' | 'repairable' | 'lost-records';
-  /** The log cannot be appended to, so the replica has stopped. */
+  /** The log cannot be appended to. */
   readonly hasFailed: boolean;
   /** Another replica can take over if this one becomes suspect. */
   readonly isReplaceable: boolean;
@@ -183,8 +183,7 @@ export function decideNextStep(
   if (ranges.length === 0) return { kind: 'whole' };
   const isOutOfService = replica.marker === 'repairable' || replica.hasFailed;
   const range = ranges.find(({ obstacle }) => isOutOfService || obstacle === 'uncommitted');
-  if (range === undefined || (replica.marker !== 'repairable' && !replica.isReplaceable))
-    return { kind: 'keep' };
+  if (range === undefined || (!isOutOfService && !replica.isReplaceable)) return { kind: 'keep' };
   const isUseless = range.obstacle === 'not-on-leader' || replica.marker === 'lost-records';
   return { kind: isUseless ? 'truncate' : 'suspend', at: range.from };
 }

@@ -22,6 +22,7 @@ import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import type { LogDirectory } from '../../storage/log-directory.ts';
 import type { Obstacle, UnrepairedRange } from '../core/batch-repair.ts';
+import type { RemoteTier } from '../remote-tier.ts';
 import { isCompacted, maxCopyBytes, RepairAttempt, type RepairPeers } from './repair-attempt.ts';
 
 export interface BatchRepairsOptions {
@@ -38,6 +39,8 @@ interface RepairHost {
   readonly clock: Clock;
   /** Undefined once the broker is stopping. */
   image(): MetadataImage | undefined;
+  /** Defined if the log's topic is tiered and its replica is open. */
+  remoteOf(log: PartitionLog): RemoteTier | undefined;
   whileClosed(log: PartitionLog, task: () => Promise<boolean>): Promise<boolean>;
   /** Called with the ranges that an attempt has left. */
   onAttempt(log: PartitionLog, unrepaired: readonly UnrepairedRange[]): void;
@@ -58,6 +61,15 @@ const retryBackoff = { minMs: 500, maxMs: 300_000 };
 const maxConcurrentAttempts = 4;
 /** Attempts that follow each other without a pause. A disk that damages every write needs a limit. */
 const maxRounds = 8;
+/** Stands for remote storage among the sources of a copy. No node has this ID. */
+const bucket = 0 as NodeId;
+const noCopy: CopyBatchesResponse = {
+  status: 'unspecified',
+  batches: Buffer.alloc(0),
+  highWatermark: offset(0),
+  isCompacted: false,
+  version: '',
+};
 
 export class BatchRepairs {
   /** The batches copied since start-up, for metrics. */
@@ -113,18 +125,10 @@ export class BatchRepairs {
   /** Responds to another replica. */
   async serve(request: CopyBatchesRequest): Promise<CopyBatchesResponse> {
     const log = this.#host.image() && this.#options.logs.get(request);
-    const batches = Buffer.alloc(0);
-    if (log === undefined)
-      return {
-        status: 'unspecified',
-        batches,
-        highWatermark: offset(0),
-        isCompacted: false,
-        version: '',
-      };
+    if (log === undefined) return noCopy;
     const { highWatermark, rewrites, damage } = log;
     const version = damage === undefined ? `${this.#options.brokerEpoch}/${rewrites}` : '';
-    const response = { batches, highWatermark, isCompacted: isCompacted(log), version };
+    const response = { ...noCopy, highWatermark, isCompacted: isCompacted(log), version };
     const isInLog = request.offset >= log.logStartOffset && request.offset < log.logEndOffset;
     if (!isInLog || epochAt(log.epochs, request.offset) !== request.leaderEpoch)
       return { ...response, status: 'absent' };
@@ -159,12 +163,9 @@ export class BatchRepairs {
 
   async #run(log: PartitionLog, job: Job): Promise<void> {
     const { suspected } = job;
-    const unrepaired = await this.#attempt(log, suspected).catch((error: unknown) => {
-      const message = 'Cannot repair a log, because of a full disk or an I/O error; will retry.';
-      const fields = { ...this.#fields(log), error: HighwaterError.from(error).message };
-      if (!log.isClosed) this.#options.logger.warn('log-repair-failed', message, fields);
-      return undefined;
-    });
+    const unrepaired = await this.#attempt(log, suspected).catch((error: unknown) =>
+      this.#reportFailure(log, error),
+    );
     if (log.isClosed || this.#host.image() === undefined) return void this.#jobs.delete(log);
     if (unrepaired !== undefined) {
       this.#report(log, unrepaired, job.unrepaired);
@@ -200,19 +201,32 @@ export class BatchRepairs {
     const partition = image?.topics.get(log.key.topicId)?.partitions.get(log.key.partition);
     if (image === undefined || partition === undefined) return undefined;
     const others = partition.replicas.filter((node) => node !== nodeId);
+    others.sort((a, b) => Number(isServing(image, b)) - Number(isServing(image, a)));
+    const remote = this.#host.remoteOf(log);
     return {
-      nodes: others.toSorted((a, b) => Number(isServing(image, b)) - Number(isServing(image, a))),
+      nodes: remote === undefined ? others : [...others, bucket],
       leader: partition.leader,
       copy: (node, request) =>
-        this.#options.copyBatches(node, { ...log.key, ...request }).catch(() => undefined),
+        (node === bucket && remote !== undefined
+          ? copyUploaded(remote, request)
+          : this.#options.copyBatches(node, { ...log.key, ...request })
+        ).catch(() => undefined),
       isTrusted: (node) => partition.isr.includes(node) || partition.elr.includes(node),
       whileClosed: (task) => this.#host.whileClosed(log, task),
       onRepaired: (repair) => {
         this.repairedBatches += repair.batches;
-        const message = 'Repaired damaged batches with the copies of another replica.';
-        logger.info('batches-repaired', message, { ...this.#fields(log), ...repair });
+        const source = repair.source === bucket ? 'bucket' : repair.source;
+        const fields = { ...this.#fields(log), ...repair, source };
+        logger.info('batches-repaired', 'Replaced damaged batches with intact copies.', fields);
       },
+      onFailure: (error) => this.#reportFailure(log, error),
     };
+  }
+
+  #reportFailure(log: PartitionLog, error: unknown): undefined {
+    const message = 'Cannot repair a log, because of a full disk or an I/O error; will retry.';
+    const fields = { ...this.#fields(log), error: HighwaterError.from(error).message };
+    if (!log.isClosed) this.#options.logger.warn('log-repair-failed', message, fields);
   }
 
   /** Logs each range once, and again if the reason for it changes. */
@@ -234,6 +248,17 @@ export class BatchRepairs {
   #fields({ key }: PartitionLog): LogFields {
     return { topic: this.#host.image()?.topics.get(key.topicId)?.name, ...key };
   }
+}
+
+/** The bucket is known to have this log's own batches only as far as local retention may go. */
+async function copyUploaded(
+  remote: RemoteTier,
+  { offset: from, maxBytes }: Pick<CopyBatchesRequest, 'offset' | 'maxBytes'>,
+): Promise<CopyBatchesResponse> {
+  const below = offset(remote.deletableEnd);
+  if (from < remote.startOffset || from >= below) return { ...noCopy, status: 'absent' };
+  const { buffers } = await remote.read(from, { maxBytes, below });
+  return { ...noCopy, status: 'intact', batches: Buffer.concat(buffers) };
 }
 
 const obstacleMessages: Readonly<Record<Obstacle, string>> = {

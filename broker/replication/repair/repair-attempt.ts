@@ -37,6 +37,8 @@ export interface RepairPeers {
   /** Runs `task` while the local replica is closed. */
   whileClosed(task: () => Promise<boolean>): Promise<boolean>;
   onRepaired(repair: FinishedRepair): void;
+  /** A replacement has failed, as on a disk without room for it. Its range counts as unrepaired. */
+  readonly onFailure: (error: unknown) => void;
 }
 
 export interface FinishedRepair {
@@ -92,7 +94,8 @@ export class RepairAttempt {
     if (unrepaired.length === 0 && this.#log.isTruncating) await this.#files.reload();
     for (const range of unrepaired.toReversed()) {
       if (this.#hasChangedFiles) break;
-      if (range.obstacle === 'unusable') await this.#replace(range.segment);
+      if (range.obstacle === 'unusable')
+        await this.#replace(range.segment).catch(this.#peers.onFailure);
       if (range.obstacle === 'lost') await this.#spliceEnd(range);
     }
     // Waits for a truncation in progress, whose half-removed files look damaged.

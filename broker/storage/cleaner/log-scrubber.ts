@@ -28,7 +28,7 @@ export interface FoundDamage {
   readonly path: string;
   readonly position: number;
   readonly reason: string;
-  /** A copy of the segment from `position` on, unless the data is missing or the disk is full. */
+  /** At feature level 1, a copy of the segment from `position` on, unless the data is missing or the disk is full. */
   readonly keptPath: string | undefined;
 }
 
@@ -137,8 +137,9 @@ export class LogScrubber {
     const corruption = await this.#checkFile(log, file, unthrottled).catch(ignoreMissing);
     if (corruption === undefined) return undefined;
     const { position } = corruption;
-    const keptPath =
-      position === file.bytes ? undefined : await this.#keepCopy(log, file, position);
+    // A repair in place discards nothing, and nobody would delete the copy afterwards.
+    const needsCopy = position < file.bytes && !this.#context.store.repairsBatches();
+    const keptPath = needsCopy ? await this.#keepCopy(log, file, position) : undefined;
     return { ...corruption, keptPath };
   }
 

@@ -207,7 +207,7 @@ async function scanPastDamage(
     if (verdict === 'damaged') continue;
     const damage = { at: offset(at), logEndBefore: tail.end.offset, isRepairable: true } as const;
     const message =
-      'Recovery found corruption in a log; the affected records will be copied from another replica.';
+      'Recovery found corruption in a log; looking for an intact copy of the affected records.';
     context.logger.error('log-damaged', message, { ...log.key, at, reason: first.reason });
     return { ...log, known: { ...known, damage }, tail, verdict, fallbackReason: undefined };
   }

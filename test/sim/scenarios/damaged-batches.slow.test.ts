@@ -110,6 +110,7 @@ describe('a damaged replica', () => {
     damagerOf(scene, scene.brokers[0])(10);
     await expectRecovery(scene);
     expect(scene.state('t')).toEqual(before);
+    expect(filesIn(scene.brokers[0].disk, '/data/kept', /./)).toEqual([]);
   });
 
   it('keeps its other batches until the replica with the copy returns', async () => {
@@ -175,6 +176,7 @@ describe('the repair of a compacted log', () => {
     await scene.time.advance(20_000);
     expect(scene.world.reached.has('log-repair-failed')).toBe(true);
     expect(scene.batches(node, 't')).toEqual(before);
+    expect(await createScraper(scene.world)(node, 'damaged_ranges')).toBe(1);
     node.disk.capacityBytes = 2 ** 40;
     await expectRecovery(scene);
   });
