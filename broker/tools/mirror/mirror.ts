@@ -87,6 +87,7 @@ export class Mirror {
       ...options,
       clusters,
       logs: new KafkaLogs(source, { admit, onFetched: (bytes) => this.#rate.consume(bytes) }),
+      behind: new Set(),
       checks: new Semaphore(128),
       appends: new Semaphore(32),
       hold: (bytes) => {

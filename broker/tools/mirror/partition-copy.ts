@@ -16,7 +16,7 @@ import type { Clusters } from './clusters.ts';
 import { selectCommitted } from './core/committed-batches.ts';
 import { describeStop, partitionName, type Stop } from './core/progress.ts';
 import type { MirroredTopic } from './core/topics.ts';
-import type { KafkaLogs, Place } from './kafka-logs.ts';
+import { type KafkaLogs, maxFetchBytes, type Place } from './kafka-logs.ts';
 import { type PartitionPair, partitionReadBytes, stopAtBatch } from './partition-pair.ts';
 
 /** The operator's consent to pass the stops at these offsets, `to` included. */
@@ -32,6 +32,8 @@ export interface CopyContext {
   readonly clusters: Clusters;
   /** Reads from the source within the mirror's limits. */
   readonly logs: KafkaLogs;
+  /** The copies whose last read did not reach the end of the source. */
+  readonly behind: Set<PartitionCopy>;
   readonly checks: Semaphore;
   readonly appends: Semaphore;
   readonly skips: readonly Skip[];
@@ -199,16 +201,23 @@ export class PartitionCopy {
         await this.#append(replay, [], position);
       }
     } finally {
+      this.#context.behind.delete(this);
       await appending.catch(() => undefined);
     }
   }
 
   /** Copies the batches, so that they do not keep the whole response in memory. */
   async #fetch(logs: KafkaLogs, place: Place, position: number, signal: AbortSignal) {
-    const read = { ...place, offset: position, maxBytes: partitionReadBytes, known: this.#source };
+    const { behind } = this.#context;
+    // A read takes a round trip, so a few partitions that are behind may fill a whole response.
+    const share = behind.has(this) ? Math.floor(maxFetchBytes / behind.size) : 0;
+    const maxBytes = Math.max(partitionReadBytes, share);
+    const read = { ...place, offset: position, maxBytes, known: this.#source };
     const fetched = await logs.read(read, signal);
     this.#source = { start: fetched.logStartOffset, end: fetched.highWatermark };
     const { headers, next, obstacle } = selectCommitted(fetched, position, this.#checksRecords);
+    if (next < fetched.highWatermark) behind.add(this);
+    else behind.delete(this);
     const batches = Buffer.concat(
       headers.map(({ at, byteLength }) => fetched.records.subarray(at, at + byteLength)),
     );

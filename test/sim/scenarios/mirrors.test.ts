@@ -43,6 +43,20 @@ describe('a mirror', () => {
   it('keeps exactly the records that the source keeps', slow, expectSourceDecidesRetention);
   it('never moves a group back that has come to this cluster', slow, expectMovedGroupKeepsOffsets);
 
+  it('reads several MiB of one partition per round trip from a distant source', slow, () =>
+    MirrorScene.play(async (scene) => {
+      const { source, world } = scene;
+      await source.create('orders');
+      const record = { topic: 'orders', value: Buffer.alloc(512 * 1024) };
+      await source.client.producer().sendBatch(Array.from({ length: 24 }, () => record));
+      source.cluster.network.set({ between: ['client', 'nodes'], roundTrip: 400 });
+      const { mirror } = scene.startMirror();
+      await scene.until('the copy has begun', () => mirror.copiedBytes > 0);
+      await world.sleep(4 * 400);
+      expect(mirror.partitions.map(({ end }) => end)).toEqual([24]);
+    }),
+  );
+
   it('that is still empty stops too if records are deleted uncopied', () =>
     MirrorScene.play(async (scene) => {
       await scene.source.create('orders');
