@@ -12,13 +12,13 @@ import type { RequestFields } from './request-fields.ts';
 
 /** Maximum queues per response, because counting a queue's jobs asks all of its leaders. */
 const maxQueues = 24;
-/** Three rounds of this concurrency and timeout fit in the time allowed for a request. */
-const concurrency = 8;
+/** Two rounds of this concurrency and timeout fit in the time allowed for a request, even at 300 ms. */
+const concurrency = 12;
 const describeTimeoutMs = 1_500;
 const jobsPerPage = 20;
 
 export async function listQueues(
-  { admin }: Client,
+  { admin, context }: Client,
   fields: RequestFields,
   limits: RequestOptions,
 ): Promise<QueuesResponse> {
@@ -31,11 +31,10 @@ export async function listQueues(
   const rows = new Map<string, QueueRow>(
     matches.slice(0, maxQueues).map(({ name }) => [name, { name }]),
   );
+  const timeoutMs = context.calls.withDistance(describeTimeoutMs);
   await forEachConcurrent([...rows.keys()], concurrency, async (name) => {
     // A queue whose coordinator does not respond is listed without counts.
-    const queue = await admin
-      .describeQueue(name, { ...limits, timeoutMs: describeTimeoutMs })
-      .catch(() => undefined);
+    const queue = await admin.describeQueue(name, { ...limits, timeoutMs }).catch(() => undefined);
     if (queue !== undefined) rows.set(name, toRow(queue));
   });
   return { count: matches.length, queues: [...rows.values()] };

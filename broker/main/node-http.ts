@@ -7,7 +7,6 @@ import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import { withHeaders } from '../../proto/rpc/channel-headers.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
-import type { RpcConnector } from '../../proto/runtime/rpc.ts';
 import {
   parseBasicCredentials,
   parseBearerToken,
@@ -117,11 +116,12 @@ export function consoleClientFactory(
     const tls = certificates && { tls: () => internalClientTls(certificates) };
     const authorization = user?.authorization;
     const headers = user === undefined ? {} : { [onBehalfOfHeader]: user.host };
-    const connector: RpcConnector = new GrpcConnector({ clock, ...tls });
+    const connector = new GrpcConnector({ clock, ...tls });
     return openClient(
       {
         clock,
         random,
+        measuredRoundTripMs: (address) => connector.roundTrips.msTo(address),
         isEncrypted: tls !== undefined,
         connector: {
           connect: (address, purpose) =>
@@ -131,6 +131,7 @@ export function consoleClientFactory(
       {
         brokers,
         clientId: 'console',
+        // Has room for a first call to a broker that is 600 ms away.
         connectTimeoutMs: 3_000,
         allowPlaintextPassword,
         // If only this node lacks a tokens file, its users must not get the node's own roles.

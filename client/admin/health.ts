@@ -140,8 +140,9 @@ async function healthWithoutQuorum(
   context: ClientContext,
   limits: RequestOptions & { readonly timeoutMs: number },
 ): Promise<ClusterHealth> {
+  const timeoutMs = Math.min(limits.timeoutMs, context.calls.withDistance(voteQueryMs));
   const [fork, described] = await Promise.all([
-    findFork(context, { ...limits, timeoutMs: Math.min(limits.timeoutMs, voteQueryMs) }),
+    findFork(context, { ...limits, timeoutMs }),
     context.calls
       .call(adminService.describeCluster, {}, limits)
       .catch((caught: unknown) => HighwaterError.from(caught)),

@@ -116,7 +116,7 @@ export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
     // A broker that is not active learns of it before it coordinates a lock again.
     const isBehind = async ({ nodeId, state }: BrokerInfo): Promise<boolean> => {
       if (state === 'fenced') return false;
-      const limits = { signal, timeoutMs: 2_000 };
+      const limits = { signal, timeoutMs: context.calls.withDistance(2_000) };
       const seen = await context.calls
         .callBroker(nodeId, adminService.describeCluster, {}, limits)
         .catch(ignoreUnavailable);

@@ -1,4 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { listQueues } from '../../../broker/console/queue-pages.ts';
+import { RequestFields } from '../../../broker/console/request-fields.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import {
   expectDistantLogWins,
@@ -49,6 +51,16 @@ describe('a cluster with distant nodes', { tags: 'slow' }, () => {
 
   it('keeps the partitions of a consumer that is reset 300 ms away', () =>
     expectMemberKeepsPartitions(300));
+
+  it("shows a queue's jobs in a console that is 300 ms from its coordinator", async () => {
+    const { cluster, client, run } = await startDistant(threeVoters, 300);
+    await run(client.admin.createTopic({ name: 't', partitions: 3 }));
+    await run(client.admin.createQueue({ name: 'q', topics: ['t'] }));
+    cluster.network.set({ between: ['client', 'nodes'], roundTrip: 300 });
+    const fields = new RequestFields(new URLSearchParams());
+    const { queues } = await run(listQueues(client, fields, {}));
+    expect(queues).toMatchObject([{ name: 'q', workerCount: 0 }]);
+  });
 
   it('replaces a killed active controller at 300 ms, and fences no other broker', async () => {
     const { world, cluster, client, run, timeUntil, leader } = await startDistant(threeVoters, 300);
