@@ -37,6 +37,7 @@ export interface ConsoleBackend {
   close(): Promise<void>;
 }
 
+/** The controller's long poll of a second, and one round trip. */
 const readEventsTimeoutMs = 2_000;
 
 export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBackend {

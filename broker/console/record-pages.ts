@@ -39,6 +39,7 @@ const maxFieldBytes = 2_048;
 const maxHeaders = 20;
 const maxHeaderNameLength = 200;
 const maxResponseBytes = 512 * 1024;
+/** Has room for a lookup, a new TLS connection and a fetch at a round trip of 300 ms. */
 const timeoutMs = 5_000;
 const searchScopes = ['key', 'value', 'header'];
 const maxSearchLength = 200;

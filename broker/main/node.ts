@@ -61,6 +61,7 @@ interface RoleContext extends DirectoryIdentity {
  * room for the one round trip that closing takes.
  */
 const responseDrainMs = 1_000;
+/** How long a start waits for the bucket. One that is too distant for this only causes a warning. */
 const remoteStorageCheckMs = 2_000;
 
 /**

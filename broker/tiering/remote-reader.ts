@@ -24,7 +24,11 @@ interface LocatedBlock
   extends Download<DownloadedBlock>,
     Pick<Block, 'endOffset' | 'maxTimestamp'> {}
 
-/** A quiet partition has many small objects, so read-ahead is limited by their number as well as by size. */
+/**
+ * A quiet partition has many small objects, so read-ahead is limited by their number as well as by
+ * size. The blocks are downloaded at the same time, so this is 150 MB/s from a bucket that responds
+ * in 80 ms.
+ */
 const readAheadBytes = 6 * maxBlockBytes;
 const readAheadBlocks = 64;
 

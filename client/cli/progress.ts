@@ -17,7 +17,10 @@ const checkIntervalMs = 1_000;
 const retryReportIntervalMs = 5_000;
 /** How often commands poll the progress of a drain, removal or reassignment. */
 export const pollIntervalMs = 500;
-/** How long in-flight sends may take to complete after Ctrl-C. */
+/**
+ * How long in-flight sends may take to complete after Ctrl-C. Their connections are open, so that
+ * takes two round trips.
+ */
 export const interruptGraceMs = 2_000;
 
 /** Reports the start and the end of each period in which no broker is reachable. */

@@ -58,6 +58,7 @@ interface OpenResult {
   readonly failure: HighwaterError | undefined;
 }
 
+/** How long an assigned partition may be missing from the metadata, which is pushed. */
 const metadataTimeoutMs = 10_000;
 /** Limits how long one unresponsive leader delays the other partitions. The caller retries. */
 const offsetLookupTimeoutMs = 5_000;

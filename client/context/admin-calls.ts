@@ -37,6 +37,7 @@ export interface RequestOptions {
 }
 
 const defaultTimeoutMs = 30_000;
+/** Has room for a first call and a commit. An attempt that misses it is repeated. */
 const attemptTimeoutMs = 10_000;
 /** Only starts a check of the metadata's broker, whose own timeout follows the round trip. */
 const probeAfterMs = 1_000;

@@ -35,6 +35,7 @@ interface Session {
   readonly maxVersions: ReadonlyMap<number, number>;
 }
 
+/** Has room for TCP, TLS and a login at a round trip of a second. */
 const connectTimeoutMs = 10_000;
 /** The time that a broker gets for one request, and `retry` for all attempts. */
 export const kafkaTimeoutMs = 30_000;

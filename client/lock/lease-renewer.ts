@@ -12,6 +12,7 @@ import type { LockRouter } from './lock-router.ts';
 /** A lease ends slightly early for the client, whose clock may run slower than the coordinator's. */
 const usableTtlFraction = 0.97;
 const maxRetryIntervalMs = 500;
+/** Has room for a first call. Retries overlap, so they do not wait for it. */
 const maxAttemptMs = 5_000;
 
 /**

@@ -71,6 +71,7 @@ export interface DurabilityOptions {
 }
 
 const defaultTimeoutMs = 30_000;
+/** Has room for a first call and for replication. An attempt that misses it is repeated. */
 const maxAttemptMs = 5_000;
 const backoff = { minMs: 20, maxMs: 500 };
 

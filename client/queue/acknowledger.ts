@@ -53,6 +53,7 @@ interface PartitionEntries extends Pick<Pending, 'topicId' | 'partition'> {
 }
 
 const timeoutMs = 30_000;
+/** Has room for a first call and a commit. An attempt that misses it is repeated. */
 const attemptTimeoutMs = 5_000;
 const maxRequestsPerLeader = 4;
 const maxEntriesPerRequest = 5_000;

@@ -65,6 +65,7 @@ interface Leader {
 
 /** How long a leader waits for a record, and therefore how long closing an idle worker can take. */
 const longPollMs = 1_000;
+/** Added to the long poll. It has room for a first call. */
 const responseTimeoutMs = 10_000;
 const releaseTimeoutMs = 1_000;
 const maxResponseBytes = 1024 * 1024;

@@ -34,6 +34,7 @@ export interface ForkGuardOptions extends PeerClientOptions {
   readonly quorum: () => Quorum;
 }
 
+/** Also the timeout of a report. One that misses it, as on a new link to a distant voter, is repeated. */
 const reportEveryMs = 1_000;
 
 export class ForkGuard implements MessageGuard {

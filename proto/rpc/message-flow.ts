@@ -126,7 +126,10 @@ interface QueuedMessage {
 const maxBatchMessages = 1024;
 /** Small messages are joined up to this size; a larger write gains nothing. */
 const targetBatchBytes = 512 * 1024;
-/** Several batches may be in flight, so that the transport never idles between writes. */
+/**
+ * Several batches may be in flight, so that the transport never idles between writes. They count only
+ * until they are written to the socket, so distance does not matter.
+ */
 const maxBatchesInFlight = 16;
 const maxBytesInFlight = 2 * 1024 * 1024;
 

@@ -14,6 +14,7 @@ interface NodeApiOptions {
 const cluster = { kind: 'cluster' } as const;
 /** The resources whose names appear in metrics. */
 const namedTypes = ['topic', 'group', 'transactional-id', 'lock'] as const;
+/** Limits a call to another node, which takes at most four round trips. */
 const maxRelayMs = 10_000;
 
 export class NodeApi {

@@ -34,7 +34,10 @@ export interface FetchLimits {
 type FetchEntry = PartitionReader | PartitionData;
 
 export const maxFetchWaitMs = 60_000;
-/** A fetch with nothing else to return waits this long for remote storage, even if it asked for less. */
+/**
+ * A fetch with nothing else to return waits this long for remote storage, even if it asked for less.
+ * A slower download goes on, and serves the client's next fetch.
+ */
 const downloadWaitMs = 500;
 /** The default limit per partition of Kafka's clients, so that one read can fill it. */
 export const maxReadBytes = 1024 * 1024;

@@ -44,7 +44,10 @@ const controllerWaitMs = 2000;
  * nodes that can take longer, and the client then asks again after its own backoff.
  */
 const failoverWaitMs = 1000;
-/** How long after one link of a crashed node has closed the others may stay open. */
+/**
+ * How long after one link of a crashed node has closed the others may stay open. They close
+ * together, at any distance.
+ */
 const linkCloseWaitMs = 100;
 /** Per request. The client's next request creates more. */
 const maxAutoCreatedTopics = 100;

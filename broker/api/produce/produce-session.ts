@@ -7,7 +7,10 @@ import type { ProduceRequest, ProduceResponse } from './produce-request.ts';
 export type ProduceCallback = (response: ProduceResponse) => void;
 type Produce = (request: ProduceRequest, respond: ProduceCallback) => void;
 
-/** The stream pauses above this many unacknowledged bytes, and resumes at half of it. */
+/**
+ * The stream pauses above this many unacknowledged bytes, and resumes at half of it. It bounds
+ * memory, so it does not grow with distance: half of it is still 100 MB/s at 80 ms between nodes.
+ */
 const maxPendingBytes = 16 * 1024 * 1024;
 /** The approximate heap overhead of one decoded object. */
 const objectBytes = 128;

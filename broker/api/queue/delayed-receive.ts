@@ -48,7 +48,10 @@ interface Reservation {
   failure?: Failure | undefined;
 }
 
-/** Even a receive that does not want to wait gives a partition this long to find its ready records. */
+/**
+ * Even a receive that does not want to wait gives a partition this long to find its ready records.
+ * If it takes longer, a later receive gets them.
+ */
 const catchUpMs = 1_000;
 const catchUpPollMs = 10;
 

@@ -54,7 +54,8 @@ interface Barrier {
 /**
  * How long an empty group waits after its first member joins. Members that start together then share
  * one rebalance, and the leader has time to load its topics' metadata. Without that, kafka-python
- * assigns no partitions and can stall in the rebalance that follows.
+ * assigns no partitions and can stall in the rebalance that follows. Distance delays the response
+ * to its join as much as that metadata, so the wait is fixed.
  */
 const initialDelayMs = 500;
 

@@ -99,7 +99,10 @@ const transactionStateMachine: StateMachine<Transactions, TransactionRecord> = {
   noOp: { transactionalId: '', state: undefined },
 };
 
-/** Markers in flight per transaction, so that a wide one leaves link capacity for others. */
+/**
+ * Markers in flight per transaction, so that a wide one leaves link capacity for others. Each
+ * further set of this many takes two round trips, for which the commit does not wait.
+ */
 const markerConcurrency = 128;
 
 /** The transactional IDs of one `__transactions` partition. */

@@ -67,6 +67,7 @@ type ApiHandler = (
 const maxFormBytes = 1024 * 1024;
 const maxOperations = 16;
 const maxFeeds = 32;
+/** Has room for twenty round trips of 300 ms, and is shorter than the browser's timeout. */
 const operationTimeoutMs = 6_000;
 
 export function serveConsole(server: HttpServer, options: ConsoleRoutesOptions): void {

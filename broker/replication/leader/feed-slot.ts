@@ -27,7 +27,10 @@ import { baseOffsetOf } from '../batch-offsets.ts';
 import type { LogSubscriber, Replica } from '../replica.ts';
 import type { ReplicaLog } from '../replica-log.ts';
 
-/** The maximum bytes per partition that are sent but not yet reported as received. */
+/**
+ * The maximum bytes per partition that are sent but not yet reported as received. At 80 ms that is
+ * 100 MB/s, more than a producer's five batches in flight can supply.
+ */
 const windowBytes = 8 * 1024 * 1024;
 
 /** The stream that owns a slot. */

@@ -31,6 +31,7 @@ interface KeySet {
 
 /** Anyone can send a token with an unknown key ID, and each one asks for a download. */
 const minDownloadIntervalMs = 1_000;
+/** A login waits for this. It has room for DNS, TCP, TLS and the request at a round trip of 500 ms. */
 const downloadTimeoutMs = 3_000;
 const maxKeySetBytes = 1024 * 1024;
 /** Lets a new token be used at once, although the provider's clock is ahead. Expiry is exact. */

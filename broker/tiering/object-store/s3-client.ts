@@ -25,6 +25,7 @@ export interface S3Response {
   readonly body: Buffer;
 }
 
+/** Far longer than any round trip, because a store can take seconds to respond. */
 const silenceTimeoutMs = 20_000;
 /** Ends a transfer that trickles on without ever falling silent. */
 const requestTimeoutMs = 300_000;

@@ -54,6 +54,7 @@ export interface MaintenanceOptions {
   /** The maximum number of partitions per change when fencing a broker. */
   readonly fenceBatchSize: number;
   readonly degradation: DegradationOptions;
+  /** Limits the partitions that refuse writes at once. Distant nodes may need a longer `shutdown-ms`. */
   readonly maxTransfers: number;
   /** Has room for six round trips of 300 ms. Four suffice once the two brokers have a link. */
   readonly transferTimeoutMs: number;
