@@ -12,7 +12,7 @@ interface DistanceCheckOptions {
   readonly isVoter: (node: NodeId) => boolean;
 }
 
-/** Each applies to a pair of nodes of which at least `voters` are voters. */
+/** Each setting must last `roundTrips` round trips between any two nodes that include `voters` voters. */
 const timeouts = [
   {
     setting: 'session-ms',

@@ -285,7 +285,7 @@ export class GroupMembership {
       return;
     }
     this.#pendingHeartbeats.push(nowMs);
-    const roundTripMs = Math.floor(this.#roundTrip.ms ?? 0);
+    const roundTripMs = Math.floor(this.#roundTrip.ms);
     connection.stream?.send({ message: { kind: 'heartbeat', value: { roundTripMs } } });
     const everyMs = Math.min(maxHeartbeatIntervalMs, this.#settings.sessionTimeoutMs / 4);
     this.#heartbeatTimer = clock.after(everyMs, () =>

@@ -148,7 +148,7 @@ export class LinkSession implements WireHandlers {
   onBytes(chunk: Buffer): void {
     if (this.#phase === 'handshaking') this.#receiveHello(chunk);
     else if (this.#phase === 'up') {
-      // A link is dialled to open a stream, so the dialling side answers a hello at once.
+      // The dialling side opens a stream as soon as it has our hello, so these bytes end a round trip.
       this.#timeHandshake();
       this.#afterRead(this.#decoder.push(chunk));
     }

@@ -61,8 +61,7 @@ export class PeerRoundTrips implements RoundTrips {
     }
     const { estimate } = peer;
     estimate.add(sampleMs);
-    if (estimate.isSettled)
-      for (const listener of this.#listeners) listener(nodeId, estimate.ms ?? sampleMs);
+    if (estimate.isSettled) for (const listener of this.#listeners) listener(nodeId, estimate.ms);
   }
 
   to(node: NodeId): number | undefined {
@@ -73,7 +72,7 @@ export class PeerRoundTrips implements RoundTrips {
   connected(): PeerRoundTrip[] {
     return [...this.#peers]
       .filter(([, { incarnationId }]) => this.#isConnected(incarnationId))
-      .map(([peer, { estimate }]) => ({ peer, roundTripMs: Number(estimate.ms?.toFixed(2)) }))
+      .map(([peer, { estimate }]) => ({ peer, roundTripMs: Number(estimate.ms.toFixed(2)) }))
       .sort((a, b) => a.peer - b.peer);
   }
 

@@ -1,7 +1,7 @@
 import { limits } from '../model/limits.ts';
 
 /**
- * The timeouts and intervals of a peer link. They are fixed, because the first two apply before
+ * The timeouts and intervals of a peer link. They are fixed, because a dial and a hello come before
  * anything has been measured, and distance delays heartbeats without spacing them further apart.
  * `dialMs` has room for TCP and TLS 1.2 at a round trip of 600 ms.
  */

@@ -11,15 +11,15 @@ export const maxRoundTripMs = 1_000;
 export class RoundTripEstimate {
   readonly #samplesMs: number[] = [];
   readonly #windowSize: number;
-  #ms: number | undefined;
+  #ms = 0;
 
   /** The default is a few seconds of heartbeats. */
   constructor(windowSize = 16) {
     this.#windowSize = windowSize;
   }
 
-  /** Undefined before the first sample. */
-  get ms(): number | undefined {
+  /** 0 before the first sample. */
+  get ms(): number {
     return this.#ms;
   }
 

@@ -121,7 +121,7 @@ export class ReceiveWindow {
     const allowed = Math.min(wanted, initialBytes + this.#allowedGrowth());
     // Powers of two, so that noise in the samples rarely changes the window.
     const bytes = Math.max(minBytes, 2 ** Math.floor(Math.log2(allowed)));
-    // A connection that was refused still counts, so that the others make room for it.
+    // A connection that cannot grow yet is charged one byte, so that the others leave it a share.
     const isWanting = wanted > initialBytes;
     this.#memory?.account.set(isWanting ? Math.max(1, bytes - initialBytes) : 0);
     if (isWanting) this.#expiry.arm((this.#samples[0]?.atMs ?? nowMs) + sampleLifetimeMs);

@@ -24,10 +24,10 @@ export class ServerRoundTrips {
     this.#byAddress.set(address, { estimate, atMs });
   }
 
-  /** Without an address, or for one that was never measured, the longest to any. At first 0. */
+  /** For an address that is absent or was never measured, the longest round trip to any, or else 0. */
   msTo(address?: string): number {
     const known = address === undefined ? undefined : this.#byAddress.get(address);
-    if (known !== undefined) return known.estimate.ms ?? 0;
-    return Math.max(0, ...Array.from(this.#byAddress.keys(), (other) => this.msTo(other)));
+    if (known !== undefined) return known.estimate.ms;
+    return Math.max(0, ...Array.from(this.#byAddress.values(), ({ estimate }) => estimate.ms));
   }
 }

@@ -97,7 +97,7 @@ export class GrpcServer implements RpcServer {
   readonly #listenerByPort = new Map<number | undefined, string | undefined>();
   readonly #requestBudget: MemoryBudget;
   readonly #responseBudget: MemoryBudget;
-  /** The growth of receive windows. Honest clients that fill it leave room in the request budget. */
+  /** The growth of receive windows. It is half the request budget, so full windows evict no call. */
   readonly #windowBudget: MemoryBudget;
   readonly #windows = new WeakMap<object, ReceiveWindow>();
   #sessionCount = 0;
