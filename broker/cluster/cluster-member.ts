@@ -163,8 +163,8 @@ export class ClusterMember {
   }
 
   /**
-   * Has the controllers record that the data directory has moved on. An older copy of it, which
-   * would deny having had the logs created since, then makes every replica suspect (rule B5.10).
+   * Call after creating logs. The controllers then recognize an earlier copy of the data directory,
+   * which would claim that it never had those logs, and make its replicas suspect (rule B5.10).
    */
   advanceStorageStamp(): void {
     this.#registration

@@ -52,7 +52,7 @@ export async function openMetaStore(
   }
 }
 
-/** Replaces the rows with a state from which recovery assumes the worst. Throws if there is none. */
+/** Returns the changes after which recovery no longer trusts the rows. Throws if it cannot do without. */
 function planRepair(
   store: KeyValueStore,
   { table, prefix }: RowGroup,
@@ -64,7 +64,7 @@ function planRepair(
   if (irreplaceable.includes(name)) throw damagedFile(path, `has a damaged row ${name}`);
   // Recovery checks a snapshot against its chunks, and would take a missing row for no snapshot.
   if (name === 'quorum/snapshot') return [];
-  // An empty value reads as damaged metadata in the one table, and as the active flag in the other.
+  // An empty value reads as damaged metadata in `log-record`, and as a set flag in `log-active`.
   if (prefix.length === logKeyBytes && (table === 'log-record' || table === 'log-active'))
     return [...remove(table), { table, key: prefix, value: Buffer.alloc(0) }];
   // Only a replay from the start of the log finds all its aborted transactions again.

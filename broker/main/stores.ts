@@ -55,7 +55,6 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
     expiryTime: () => options.time.confirmed(),
     logger,
     meta,
-    isMetaUnchecked: !meta.hasChecksums,
     index,
     limits: {
       reserveBytes: config.diskReserveBytes,
@@ -97,7 +96,7 @@ export async function addChecksums(
   await meta.saveChecksums();
 }
 
-/** Refuses an emptied or older store before recovery changes any log on its word. */
+/** Refuses an emptied or older store. Recovery would otherwise cut the logs back to match it. */
 async function checkNotOlder(directory: DataDirectory, meta: KeyValueStore): Promise<void> {
   const floor = savedJournalFloor(meta);
   if (floor === undefined && (await hadRaftState(directory)))

@@ -97,7 +97,8 @@ export class ChecksummedStore implements KeyValueStore {
   #compare(saved: ReadonlyMap<string, number | undefined>): RowGroup[] {
     for (const id of new Set([...saved.keys(), ...this.#sums.keys()]))
       if (saved.get(id) !== (this.#sums.get(id) ?? 0)) this.#unsaved.add(id);
-    // A checksum that is itself damaged says nothing, and may be the one that another group lacks.
+    // A damaged checksum row proves nothing about its group. If its key is the damaged part, an
+    // intact group is left without a checksum.
     const hasUnreadable = [...saved.values()].includes(undefined);
     return [...this.#unsaved]
       .filter((id) => saved.get(id) !== undefined || !hasUnreadable)

@@ -180,7 +180,7 @@ export class DataDirectory {
     this.#identity = identity;
   }
 
-  /** Durably closes the directory to versions that know only the first format. */
+  /** Durably raises the format number, after which version 0.1.0 refuses to open the directory. */
   raiseFormat(): Promise<void> {
     return this.#writeIdentity({ format: newestDirectoryFormat, ...this.#identity });
   }

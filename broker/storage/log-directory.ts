@@ -45,25 +45,23 @@ export class LogDirectory {
   readonly #scrubber: LogScrubber;
   /** Tasks that `close` waits for, each with the throttle that stops it early. */
   readonly #backgroundTasks = new Map<Promise<unknown>, TokenBucket | undefined>();
-  #quarantined: number;
+  #quarantined = 0;
   #isClosed = false;
 
-  private constructor(
-    options: StorageOptions,
-    { context, recovered, quarantined }: StartedStorage,
-  ) {
+  private constructor(options: StorageOptions, { context, recovered }: StartedStorage) {
     this.#options = options;
     this.#context = context;
     this.#checkpointer = new Checkpointer(context);
     this.#compactor = new LogCompactor(context);
     this.#scrubber = new LogScrubber(context);
     this.recovered = recovered;
-    this.#quarantined = quarantined;
   }
 
   /** Opens the directory and runs crash recovery where needed. */
   static async open(options: StorageOptions): Promise<LogDirectory> {
-    return new LogDirectory(options, await startStorage(options));
+    const directory = new LogDirectory(options, await startStorage(options));
+    await directory.countQuarantined();
+    return directory;
   }
 
   get limits(): LogLimits {
@@ -149,8 +147,8 @@ export class LogDirectory {
   }
 
   /**
-   * Creates the logs of `assigned` that are absent as damaged ones, unless the store can show that
-   * it never had them. Call it once at startup, with every replica of this broker (rule B5.10).
+   * Creates an empty, damaged log for each absent one in `assigned`, unless the store can show that it
+   * has lost no log. Call it once at startup, with every replica of this broker (rule B5.10).
    */
   async replaceLost(assigned: readonly TopicIdPartition[]): Promise<void> {
     const { store, logger } = this.#context;
@@ -200,7 +198,7 @@ export class LogDirectory {
     return this.#quarantined;
   }
 
-  /** Counts them again, since an operator may have deleted some. Keeps the number if that fails. */
+  /** Counts the logs in `quarantine/`, which an operator may delete. A failure keeps the old number. */
   async countQuarantined(): Promise<void> {
     const { fs, path } = this.#options.directory;
     const names = await listQuarantine(fs, path).catch(() => undefined);

@@ -47,7 +47,7 @@ interface PublisherOptions {
   readonly logger: Logger;
   readonly clock: Clock;
   /** A subscriber gets nothing unless its history agrees with this controller's (rule B4.21). */
-  readonly forks?: Pick<ForkGuard, 'agreesWith'>;
+  readonly forks?: Pick<ForkGuard, 'agreesWith' | 'onOtherHistory'>;
 }
 
 export class MetadataPublisher implements MetadataWatcher {
@@ -161,7 +161,7 @@ export class MetadataPublisher implements MetadataWatcher {
     for (const change of missed) {
       if (!subscriber.hasCredit) return;
       if (isForeign(change.bytes, subscriber))
-        return void this.#forks?.agreesWith(subscriber.nodeId, subscriber.history, true);
+        return this.#forks?.onOtherHistory(subscriber.nodeId, subscriber.history);
       const header = {
         revision: change.revision,
         isSnapshot: false,

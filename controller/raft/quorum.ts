@@ -177,7 +177,7 @@ export class Quorum {
     await this.#changeVoters({ kind: 'remove', id });
   }
 
-  /** Stops this member from campaigning and leading, and stores why. No reason lets it again. */
+  /** Stops this member from campaigning and leading, and stores why. Pass undefined to resume. */
   halt(reason: Uint8Array | undefined): void {
     this.#isHalted = reason !== undefined;
     this.#enqueue({ kind: 'halt', reason });

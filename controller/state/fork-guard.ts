@@ -101,18 +101,22 @@ export class ForkGuard implements MessageGuard {
   }
 
   /** Compares a node's history with this controller's. Returns false if there is any fork. */
-  agreesWith(node: NodeId, history: History, isKnownToDiffer = false): boolean {
-    if (this.#fork !== undefined) this.#halt(withNode(this.#fork, node, history));
-    if (this.#fork !== undefined) return false;
-    const isForked = isKnownToDiffer || haveForked(this.#history, history);
-    // A node that was removed from the cluster is refused, but cannot stop it.
-    if (!this.#isMember(node)) return !isForked;
-    if (isForked) this.#haltFor(node, history);
-    else {
+  agreesWith(node: NodeId, history: History): boolean {
+    if (this.#fork !== undefined || haveForked(this.#history, history)) {
+      this.onOtherHistory(node, history);
+      return false;
+    }
+    if (this.#isMember(node)) {
       for (const each of history.stored) this.#noteStored(each.voter, each.revision);
       this.#options.quorum().expectStored(logIndex(storedBy(history.stored, this.#tag)));
     }
-    return !isForked;
+    return true;
+  }
+
+  /** Halts for the node's history, or adds it to the known fork. A removed node cannot cause a halt. */
+  onOtherHistory(node: NodeId, history: History): void {
+    if (this.#fork !== undefined) this.#halt(withNode(this.#fork, node, history));
+    else if (this.#isMember(node)) this.#haltFor(node, history);
   }
 
   /** Handles a leader whose log contradicts what this controller knows to be committed. */

@@ -1,6 +1,7 @@
 /**
  * Rebuilds the quorum from one surviving controller after a majority has permanently lost its
- * storage, or to end a fork with that controller's history. This runs only when an operator calls `cluster recover`.
+ * storage, or to end a fork with that controller's history. This runs only when an operator calls
+ * `cluster recover`.
  *
  * Changes committed beyond the survivor's log are lost, but brokers and clients may have seen them.
  * Recovery therefore makes sure that no number from the lost history is reused:

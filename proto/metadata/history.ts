@@ -62,7 +62,7 @@ export function haveForked(a: History, b: History): boolean {
   return !spansQuorumRecovery(older, newer) && differAt(older, newer, older.revision);
 }
 
-/** Whether `own` is the side of a fork that was given up on the way to `current`. */
+/** Whether `own` is the side of a fork that the operator did not choose. */
 export function wasAbandoned(own: History, current: History): boolean {
   if (!spansQuorumRecovery(own, current)) return false;
   const choice = current.spans.find(
@@ -71,7 +71,7 @@ export function wasAbandoned(own: History, current: History): boolean {
   return choice !== undefined && differAt(own, current, Math.min(own.revision, choice.after));
 }
 
-/** Drops the spans that a node at revision `known` does not need for its comparison. */
+/** The spans that a node at revision `known` needs to compare its history with this one. */
 export function spansSince({ spans }: History, known: number): readonly HistorySpan[] {
   return spans.slice(Math.max(0, spanIndexAt(spans, known)));
 }
@@ -90,6 +90,7 @@ function withSpan(before: History, id: number, isChoice: boolean): HistorySpan[]
   return [...before.spans, { id, after: before.revision, isChoice }].slice(-maxSpans);
 }
 
+/** Whether the changes at this revision belong to different spans. False if either is forgotten. */
 function differAt(a: History, b: History, at: number): boolean {
   const [first, second] = [a, b].map(({ spans }) => spans[spanIndexAt(spans, at)]);
   return first !== undefined && second !== undefined && first.id !== second.id;

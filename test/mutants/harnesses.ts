@@ -257,6 +257,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectBrokerRevealsFork(),
     (module) => module.expectForkHalts(true),
     (module) => module.expectChosenHistoryReturns(2),
+    (module) => module.expectQuarantineResumed(),
   ]),
   scenarioHarness<typeof DamagedBatches>('batch-repair', 'test/sim/scenarios/damaged-batches.ts', [
     (module) => module.expectScatteredDamageRepaired('shutdown'),

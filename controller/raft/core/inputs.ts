@@ -27,7 +27,7 @@ export type InputBody =
   | { readonly kind: 'peer-lost'; readonly peer: VoterId }
   /** The peer's address refuses connections, so its process has exited (rule 6.8). */
   | { readonly kind: 'peer-gone'; readonly peer: VoterId }
-  /** Stops the member from campaigning and leading, even after a restart. No reason lets it again. */
+  /** Stops the member from campaigning and leading, even after a restart. Undefined ends the halt. */
   | { readonly kind: 'halt'; readonly reason: Uint8Array | undefined }
   /** Another node knows that this member had flushed the committed entries up to `index`. */
   | { readonly kind: 'was-stored'; readonly index: LogIndex }

@@ -40,11 +40,11 @@ describe('MetadataPublisher', () => {
     const { stateMachine, log } = loneController();
     const world = createMemoryWorld();
     const differing: NodeId[] = [];
-    const agreesWith = (node: NodeId, _: History, isKnownToDiffer?: boolean): boolean => {
-      if (isKnownToDiffer === true) differing.push(node);
-      return true;
+    const forks = {
+      agreesWith: () => true,
+      onOtherHistory: (node: NodeId) => void differing.push(node),
     };
-    const options = { logger: silentLogger, clock: world.time.clock, forks: { agreesWith } };
+    const options = { logger: silentLogger, clock: world.time.clock, forks };
     const publisher = new MetadataPublisher(stateMachine, options);
     publisher.onRestored(stateMachine.image);
     const extend = (digest: number) =>

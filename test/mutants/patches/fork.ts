@@ -68,6 +68,18 @@ export const forkMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'fork/adopt-history-at-shutdown',
+    rule: 'B4.21',
+    breaks: 'A broker stores the chosen history before all its abandoned logs are in quarantine.',
+    patches: [
+      {
+        file: 'broker/cluster/cluster-member.ts',
+        find: 'if (this.#isClosed) return;',
+        replace: '',
+      },
+    ],
+  },
+  {
     name: 'fork/keep-abandoned-logs',
     rule: 'B4.21',
     breaks: 'Logs of the history that was given up take part in elections and replication.',
