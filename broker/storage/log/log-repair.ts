@@ -108,7 +108,7 @@ export class LogRepair {
       const growth = position + batches.length - ((await fs.stat(segment.path))?.bytes ?? 0);
       if (growth > 0 && !space.mayUseReserve(growth)) throw noSpace(segment.path);
       space.use(Math.max(0, growth));
-      await this.#write(segment.path, (file) => writeAll(file, [batches], position));
+      await this.#changeFile(segment.path, (file) => writeAll(file, [batches], position));
     });
   }
 
@@ -123,7 +123,8 @@ export class LogRepair {
     return log.changeFiles({
       isWanted: () => this.isCurrent,
       seals: true,
-      apply: () => this.#write(segmentPath(log, log.checkpointEnd.offset), () => Promise.resolve()),
+      apply: () =>
+        this.#changeFile(segmentPath(log, log.checkpointEnd.offset), () => Promise.resolve()),
     });
   }
 
@@ -173,8 +174,15 @@ export class LogRepair {
     return this.log.changeFiles({ isWanted, apply, span, copied });
   }
 
+  /** Writes part of a replacement. As an operation, it cannot overlap the removal of the log's folder. */
+  #write(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
+    return this.log.runOperation(async () => {
+      if (!this.log.isClosed) await this.#changeFile(path, write);
+    });
+  }
+
   /** Changes a file, which may have to be created, and makes it durable. */
-  async #write(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
+  async #changeFile(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
     const { fs, folders, watchdog, onFatal } = this.#context;
     if ((await fs.stat(this.log.folder)) === undefined) await folders.make(this.log.folder);
     const file = await fs.open(path, 'create');
