@@ -64,6 +64,7 @@ export interface BrokerApiOptions
   extends AdmissionOptions,
     Pick<AdminApiOptions, 'coordinators' | 'storage' | 'settings' | 'backups' | 'queueHolds'> {
   readonly nodeId: NodeId;
+  readonly agreedTime: () => number;
   readonly metadata: MetadataSource;
   readonly partitions: HostedPartitions;
   readonly controller: ControllerGateway;

@@ -1,15 +1,11 @@
 /**
- * The wall-clock time used for expiry: the local clock, capped by the latest clock of the
- * controllers on other nodes, which every heartbeat response carries.
- *
- * Without the cap, one clock that is a week ahead would delete a week of records, and the other
- * replicas would copy the deletion as soon as that node became leader (rule B2.11). A clock that is
- * behind only keeps data for longer.
+ * The wall-clock time, checked against the clocks of the controllers on other nodes, which every
+ * heartbeat response carries. It keeps one wrong clock from having lasting effects (rule B2.11).
  */
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { PeerClocks } from './core/peer-clocks.ts';
+import { maxSkewMs, PeerClocks } from './core/peer-clocks.ts';
 
 /** A controller's wall clock, read at some point after `requestedMs`. */
 export interface ClockSample {
@@ -18,9 +14,6 @@ export interface ClockSample {
   /** When the heartbeat was sent, on the local monotonic clock. */
   readonly requestedMs: number;
 }
-
-/** A larger clock skew is logged as a warning. */
-const maxSkewMs = 60_000;
 
 export class ClusterTime {
   readonly #self: NodeId;
@@ -35,9 +28,20 @@ export class ClusterTime {
     this.#logger = machine.logger;
   }
 
-  /** The capped time in milliseconds since the Unix epoch. */
+  /**
+   * The time by which data expires: the local clock, capped by the latest other one. Otherwise a
+   * clock that is a week ahead would delete a week of records, on every replica once it leads.
+   */
   confirmed(): number {
     return this.#peerClocks.confirmed(this.#clock.wall(), this.#clock.now());
+  }
+
+  /**
+   * The time to store in deadlines, which outlive a wrong clock. By one that is a week ahead, a job
+   * would be retried a week late. By one that is a week behind, a group's offsets would expire at once.
+   */
+  agreed(): number {
+    return this.#peerClocks.agreed(this.#clock.wall(), this.#clock.now());
   }
 
   observe({ from, wallMs, requestedMs }: ClockSample): void {

@@ -262,7 +262,6 @@ export class BrokerRole {
       'a broker must join a cluster before it serves requests',
     );
     const { metadata } = this;
-    const image = () => metadata.image;
     const replicas = () => this.#replicaManager;
     const controller = new ControllerClient({
       nodeId,
@@ -284,6 +283,7 @@ export class BrokerRole {
       logger,
       nodeId,
       clock,
+      agreedTime: () => this.#options.time.agreed(),
       access,
       metadata,
       controller,
@@ -299,7 +299,7 @@ export class BrokerRole {
       autoCreateTopics: this.#options.autoCreateTopics,
       lostLeaders: this.#replicaRuntime.streams.lostLeaders,
       closedLinks: this.#options.endpoint.closedAtMs,
-      partitions: hostedPartitions(nodeId, image, replicas),
+      partitions: hostedPartitions(nodeId, () => metadata.image, replicas),
       storage: replicas,
       queueHolds: this.#queueHolds,
       backups: this.#startBackups(controller, calls, coordinators),
@@ -349,6 +349,7 @@ export class BrokerRole {
       nodeId,
       calls,
       clock: runtime.clock,
+      agreedTime: () => time.agreed(),
       logger: runtime.logger,
       image: () => this.metadata.image,
       replicas: () => this.#replicaManager,

@@ -37,6 +37,8 @@ import { queueCallTimeoutMs, ShareSession } from './share-session.ts';
 
 export interface ShareLeaderOptions {
   readonly clock: Clock;
+  /** The wall-clock time by which records are due: see `ClusterTime.agreed`. */
+  readonly agreedTime: () => number;
   readonly metadata: MetadataSource;
   readonly calls: BrokerCalls;
   readonly logs: QueueLogs;
@@ -493,7 +495,6 @@ export class ShareLeader {
   }
 
   #now(): Instant {
-    const { clock } = this.#options;
-    return { nowMs: clock.now(), wallMs: clock.wall() };
+    return { nowMs: this.#options.clock.now(), wallMs: this.#options.agreedTime() };
   }
 }

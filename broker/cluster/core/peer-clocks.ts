@@ -12,22 +12,33 @@ import type { NodeId } from '../../../proto/model/ids.ts';
  */
 const maxSampleAgeMs = 60_000;
 
+/** A clock that is further than this from another one disagrees with it. */
+export const maxSkewMs = 60_000;
+
 /** Samples advance with the local monotonic clock, so setting the wall clock does not move them. */
 export class PeerClocks {
   readonly #samples = new Map<NodeId, { readonly wallMs: number; readonly atMs: number }>();
+  /** What to add to the monotonic clock to get each peer's wall clock. */
+  #offsetsMs: number[] = [];
 
   record(from: NodeId, wallMs: number, nowMs: number): void {
     this.#samples.set(from, { wallMs, atMs: nowMs });
     for (const [node, { atMs }] of this.#samples)
       if (nowMs - atMs > maxSampleAgeMs) this.#samples.delete(node);
+    this.#offsetsMs = Array.from(this.#samples.values(), (sample) => sample.wallMs - sample.atMs);
   }
 
   /** Returns milliseconds since the Unix epoch. */
   confirmed(localWallMs: number, nowMs: number): number {
     if (this.#samples.size === 0) return localWallMs;
-    const peerTimes = [...this.#samples.values()].map(
-      ({ wallMs, atMs }) => wallMs + (nowMs - atMs),
-    );
-    return Math.min(localWallMs, Math.floor(Math.max(...peerTimes)));
+    return Math.min(localWallMs, Math.floor(nowMs + Math.max(...this.#offsetsMs)));
+  }
+
+  /** The local clock, or the nearest peer's if there are several and all are far ahead or far behind. */
+  agreed(localWallMs: number, nowMs: number): number {
+    if (this.#samples.size < 2) return localWallMs;
+    const earliestMs = Math.floor(nowMs + Math.min(...this.#offsetsMs));
+    const nearestMs = Math.max(earliestMs, this.confirmed(localWallMs, nowMs));
+    return Math.abs(nearestMs - localWallMs) > maxSkewMs ? nearestMs : localWallMs;
   }
 }

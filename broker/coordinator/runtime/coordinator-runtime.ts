@@ -41,6 +41,7 @@ import { type UnreadableRecord } from './unreadable-records.ts';
 export interface CoordinatorRuntimeOptions {
   readonly nodeId: NodeId;
   readonly clock: Clock;
+  readonly agreedTime: () => number;
   readonly logger: Logger;
   readonly statePools: StatePools;
   readonly image: () => MetadataImage;
@@ -405,7 +406,7 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
   }
 
   #load(replica: Partition, epoch: LeaderEpoch): void {
-    const { clock, logger } = this.#options;
+    const { clock, agreedTime, logger } = this.#options;
     const { stateKind, topic } = this.#definition;
     const coordinator = this.#definition.create(
       {
@@ -416,6 +417,7 @@ export class CoordinatorRuntime<Kind extends Coordinator<unknown, unknown>> {
         ),
         log: new PartitionCoordinatorLog(replica, epoch, clock),
         clock,
+        agreedTime,
         onFailed: (cause) =>
           this.#reloadLater(replica, coordinator, () => this.#logWriteFailure(replica, cause)),
       },

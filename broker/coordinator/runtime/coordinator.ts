@@ -72,7 +72,7 @@ export abstract class Coordinator<State, Change> {
   async discardUnreadable(): Promise<void> {
     this.#phase = 'loading';
     this.writer.checkWritable();
-    for (const record of this.#unreadable.replacements(this.#options.clock.wall())) {
+    for (const record of this.#unreadable.replacements(this.#options.agreedTime())) {
       this.writer.appendStored(record);
       if (this.writer.isBusy) await this.writeAndWait([]);
     }
@@ -166,7 +166,7 @@ export abstract class Coordinator<State, Change> {
     encoded: EncodedDecision,
     done: CommitCallback,
   ): void {
-    const nowMs = this.#options.clock.wall();
+    const nowMs = this.#options.agreedTime();
     for (const record of records) this.#machine.replay(this.state, record, nowMs);
     this.writer.append(encoded, done);
   }

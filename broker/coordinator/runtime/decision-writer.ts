@@ -24,6 +24,8 @@ export type CommitCallback = (error: HighwaterError | undefined) => void;
 export interface DecisionWriterOptions {
   readonly log: CoordinatorLog;
   readonly clock: Clock;
+  /** The wall-clock time to store: see `ClusterTime.agreed`. */
+  readonly agreedTime: () => number;
   /** The uncommitted size above which `isBusy` is true. */
   readonly busyBytes?: number | undefined;
 }
@@ -62,6 +64,7 @@ export class DecisionWriter<Change> {
   readonly #machine: StateMachine<unknown, Change>;
   readonly #log: CoordinatorLog;
   readonly #clock: Clock;
+  readonly #agreedTime: () => number;
   readonly #busyBytes: number;
   readonly #onFailure: (cause: HighwaterError) => void;
   #queued: Entry[] = [];
@@ -78,6 +81,7 @@ export class DecisionWriter<Change> {
     this.#machine = machine;
     this.#log = options.log;
     this.#clock = options.clock;
+    this.#agreedTime = options.agreedTime;
     this.#busyBytes = options.busyBytes ?? defaultBusyBytes;
     this.#onFailure = onFailure;
   }
@@ -234,7 +238,7 @@ export class DecisionWriter<Change> {
         return;
       }
       for (const { key, value } of records) {
-        const fits = builder.append(this.#clock.wall(), key, value);
+        const fits = builder.append(this.#agreedTime(), key, value);
         invariant(fits, 'the size of a chunk is an upper bound');
       }
     }

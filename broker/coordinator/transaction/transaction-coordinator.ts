@@ -352,11 +352,11 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
 
   /** Starts or stops the timeout. Returns a completion for each newly decided transaction. */
   #track(id: string, state: TransactionState): Completion[] {
-    const { clock } = this.#options;
+    const { clock, agreedTime } = this.#options;
     if (state.phase !== 'open') this.#deadlines.delete(id);
     else if (!this.#deadlines.has(id)) {
       // The previous coordinator's clock may have been ahead of this one.
-      const elapsedMs = Math.max(0, clock.wall() - state.startedAtMs);
+      const elapsedMs = Math.max(0, agreedTime() - state.startedAtMs);
       this.#deadlines.set(id, {
         number: state.number,
         atMs: clock.now() + state.timeoutMs - elapsedMs,
@@ -433,9 +433,9 @@ export class TransactionCoordinator extends Coordinator<Transactions, Transactio
   }
 
   #context(): TransitionContext {
-    const { clock, maxEpoch } = this.#options;
+    const { agreedTime, maxEpoch } = this.#options;
     return {
-      wallMs: Math.max(0, Math.floor(clock.wall())),
+      wallMs: Math.max(0, Math.floor(agreedTime())),
       maxEpoch,
       mayOverlap: this.#options.mayOverlap(),
     };

@@ -132,6 +132,8 @@ const abandonmentsOfSuspect = 2;
 const keyEntryBytes = 64;
 /** Locks are checked at most this often, because a check visits every acquired record. */
 const expiryIntervalMs = 10;
+/** A wall clock that loses more than this between two calls was set back. */
+const maxClockDriftMs = 1_000;
 const droppable: readonly Status[] = [
   Status.delayed,
   Status.ready,
@@ -248,9 +250,11 @@ export class SharePartition {
 
   /** Sets the time and policy for the calls that follow, and ends the locks and delays that are over. */
   advance(time: Instant, policy = this.#policy): void {
+    const setBackMs = this.#time.wallMs + (time.nowMs - this.#time.nowMs) - time.wallMs;
     this.#time = time;
     this.#policy = policy;
     this.#followRate();
+    if (setBackMs > maxClockDriftMs) this.#hastenRetries(Math.floor(setBackMs));
     if (time.nowMs >= this.#nextExpiryMs) this.#expireLocks();
     if (time.wallMs >= this.#nextDueMs)
       this.#nextDueMs = this.#table.visitDue(time.wallMs, (row) => this.#schedule(row, 0));
@@ -583,6 +587,13 @@ export class SharePartition {
     previous.successor = row.successor;
     if (row.successor === 0) this.#lastOfKey.set(row.keyHash, previous.offset);
     row.keyHash = 0;
+  }
+
+  /** A backoff is a duration, so it must not grow when the wall clock is set back. */
+  #hastenRetries(byMs: number): void {
+    const retries: Row[] = [];
+    for (const row of this.#table.having(Status.delayed)) if (row.attempts > 0) retries.push(row);
+    for (const row of retries) this.#retryAfter(row, row.timeMs - byMs - this.#time.wallMs);
   }
 
   #followRate(): void {

@@ -52,6 +52,7 @@ export function serveApi(
     coordinators: [],
     nodeId: nodeId(1),
     clock,
+    agreedTime: () => clock.wall(),
     access: new AccessControl(
       authenticator,
       () => metadata.image,

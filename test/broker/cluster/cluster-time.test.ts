@@ -20,6 +20,7 @@ function setup() {
     clock,
     logged,
     observe,
+    correctionMs: () => cluster.agreed() - clock.wall(),
     heldBackMs: () => clock.wall() - cluster.confirmed(),
   };
 }
@@ -53,6 +54,16 @@ describe('ClusterTime', () => {
     observe(3, 0);
     clock.jumpWall(hourMs);
     expect(heldBackMs()).toBe(hourMs);
+  });
+
+  it.each([hourMs, -hourMs])('lets two peers overrule the local clock by %i ms', (aheadMs) => {
+    const { observe, correctionMs } = setup();
+    observe(2, 2 * aheadMs);
+    expect(correctionMs()).toBe(0);
+    observe(3, aheadMs);
+    expect(correctionMs()).toBe(aheadMs);
+    observe(4, aheadMs / 100);
+    expect(correctionMs()).toBe(0);
   });
 
   it('logs clock skew once, and does not mistake a delayed response for skew', async () => {

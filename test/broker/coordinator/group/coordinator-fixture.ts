@@ -86,6 +86,7 @@ export async function loadCoordinator(
     pool: createStatePools(imageNow).open('groups', '__groups/0', 8),
     log,
     clock,
+    agreedTime: () => clock.wall(),
     image: imageNow,
     patterns: new PatternMatcher(clock, imageNow),
     busyBytes,

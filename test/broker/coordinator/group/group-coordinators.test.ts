@@ -38,6 +38,7 @@ function createCoordinator(table: ReplicaManager | undefined, image = emptyImage
     statePools: createStatePools(),
     nodeId: nodeId(1),
     clock: time.clockFor('node'),
+    agreedTime: () => time.clock.wall(),
     logger: silentLogger,
     image: () => image,
     replicas: () => table,
@@ -101,6 +102,7 @@ describe('group coordinator', () => {
     const coordinators = createGroupCoordinators({
       statePools: createStatePools(),
       ...{ nodeId: nodeId(1), clock: world.clock, logger, offsetsRetentionMs },
+      agreedTime: () => world.clock.wall(),
       expiryTime: () => world.clock.wall(),
       image: () => image,
       replicas: () => table,

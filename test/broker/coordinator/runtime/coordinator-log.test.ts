@@ -44,6 +44,7 @@ async function replica(limits: Partial<LogLimits> = {}) {
       image: () => image,
       patterns: new PatternMatcher(clock, () => image),
       logger: silentLogger,
+      agreedTime: () => clock.wall(),
       onFailed: ({ code }) => failures.push(code),
     });
     await world.run(coordinator.load());
@@ -219,6 +220,7 @@ describe('coordinator lease', () => {
         image: () => clusterOf(1, 2, 3),
         patterns: new PatternMatcher(world.clock, () => clusterOf(1, 2, 3)),
         logger: silentLogger,
+        agreedTime: () => world.clock.wall(),
         onFailed: () => undefined,
       });
       await world.run(coordinator.load());

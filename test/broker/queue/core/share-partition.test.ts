@@ -21,6 +21,7 @@ class Fixture {
   share: SharePartition;
   readonly #policy: DeliveryPolicy;
   #nowMs = 0;
+  wallSkewMs = 0;
 
   constructor(records: readonly Partial<ScannedRecord>[], policy: Partial<DeliveryPolicy> = {}) {
     this.#policy = { ...defaultQueueSettings, lockMs, deadLetter: 'dead', ...policy };
@@ -43,7 +44,7 @@ class Fixture {
 
   wait(ms: number): void {
     this.#nowMs += ms;
-    this.share.advance({ nowMs: this.#nowMs, wallMs: this.#nowMs });
+    this.share.advance({ nowMs: this.#nowMs, wallMs: this.#nowMs + this.wallSkewMs });
   }
 
   take(memberId = 'a', maxRecords = 1_000, delivery = 0): number[] {
@@ -432,5 +433,23 @@ describe("an operator's controls", () => {
     expect(queue.take()).toEqual([0]);
     queue.ack(0, 'accept');
     expect(queue.take()).toEqual([1]);
+  });
+});
+
+describe('a wall clock that is set back', () => {
+  it('does not lengthen a backoff, and does not make a delayed record early', () => {
+    const queue = new Fixture([{}, { dueMs: 4_000_000 }]);
+    queue.wallSkewMs = 3_600_000;
+    queue.wait(0);
+    queue.take();
+    queue.ack(0, 'release', { delayMs: 500 });
+    queue.wallSkewMs = 0;
+    queue.wait(499);
+    expect(queue.take()).toEqual([]);
+    queue.wait(1);
+    expect(queue.take()).toEqual([0]);
+    queue.ack(0, 'accept');
+    queue.wait(1_000_000);
+    expect(queue.take()).toEqual([]);
   });
 });
