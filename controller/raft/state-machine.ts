@@ -1,4 +1,7 @@
-/** Feeds committed entries to the replicated state machine, and decides when to snapshot it. */
+/**
+ * Feeds committed entries to the replicated state machine, and decides when to snapshot it. That depends
+ * only on the log, so that members take the same snapshots and can repair each other's (rule B4.23).
+ */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
 import { type Steps } from '../../proto/model/steps.ts';
@@ -18,12 +21,13 @@ export interface QuorumStateMachine {
 }
 
 /**
- * Snapshot after this many entries, however small. All members delete the compacted rows in one
- * write at about the same time, and a quiet cluster would accumulate hundreds of thousands.
+ * Snapshot at each multiple of this index, however small the entries. All members delete the compacted
+ * rows in one write at about the same time, and a quiet cluster would accumulate hundreds of thousands.
+ * A member whose last snapshot differs from the others' also falls in step there.
  */
 const maxEntriesPerSnapshot = 20_000;
 /**
- * Also snapshot after this many entries if together they are larger than the last snapshot, since
+ * Also snapshot at a multiple of this if the entries are larger than the last snapshot, since
  * replay at startup is much slower than a restore. This at most doubles the bytes written.
  */
 const minEntriesForEarlySnapshot = 1_000;
@@ -34,9 +38,11 @@ export class StateMachineDriver {
   #appliedIndex = logIndex(0);
   /** Bytes applied since the last snapshot. */
   #bytes = 0;
-  #snapshotIndex = logIndex(0);
   #snapshotBytes = 0;
-  #endsWithCommand = false;
+  /** The index of the last command. */
+  #commandIndex = logIndex(0);
+  /** The latest snapshot that has fallen due and has not been started. */
+  #due: Steps<TakenSnapshot> | undefined;
 
   constructor(stateMachine: QuorumStateMachine, snapshotEveryBytes: number) {
     this.#stateMachine = stateMachine;
@@ -49,33 +55,38 @@ export class StateMachineDriver {
 
   restore({ data, index }: Snapshot): void {
     this.#stateMachine.restore(data, index);
-    this.#appliedIndex = index;
+    this.#appliedIndex = this.#commandIndex = index;
     this.#snapshotBytes = data.length;
-    this.#resetCounters();
+    this.#bytes = 0;
+    this.#due = undefined;
   }
 
   apply(entries: readonly LogEntry[]): void {
-    const last = entries.at(-1);
-    if (last === undefined) return;
-    invariant(
-      entries[0]?.index === this.#appliedIndex + 1,
-      'Raft entries must be applied in order, exactly once',
-    );
-    this.#stateMachine.apply(entries);
-    this.#appliedIndex = last.index;
-    this.#endsWithCommand = last.body.kind === 'command';
-    for (const entry of entries) this.#bytes += entryBytes(entry);
+    for (const entry of entries) {
+      const { index, body } = entry;
+      invariant(
+        index === this.#appliedIndex + 1,
+        'Raft entries must be applied in order, exactly once',
+      );
+      this.#stateMachine.apply([entry]);
+      this.#appliedIndex = index;
+      this.#bytes += entryBytes(entry);
+      // A member that restores a snapshot uses its index as the metadata revision. At any other
+      // entry, it would report a revision that members replaying the log never reach.
+      if (body.kind !== 'command') continue;
+      if (this.#isDue) {
+        this.#due = this.#collect(index, this.#stateMachine.snapshot());
+        this.#bytes = 0;
+      }
+      this.#commandIndex = index;
+    }
   }
 
-  /**
-   * Takes a snapshot if one is due and the last entry was a command. A member that restores it uses
-   * its index as the metadata revision, so at any other entry it would report a revision that
-   * members replaying the log never reach.
-   */
+  /** Returns the work of the latest snapshot that has fallen due since the last call. */
   maybeSnapshot(): Steps<TakenSnapshot> | undefined {
-    if (!this.#isDue || !this.#endsWithCommand) return undefined;
-    this.#resetCounters();
-    return this.#collect(this.#appliedIndex, this.#stateMachine.snapshot());
+    const due = this.#due;
+    this.#due = undefined;
+    return due;
   }
 
   *#collect(index: LogIndex, chunks: Iterable<Uint8Array>): Steps<TakenSnapshot> {
@@ -90,13 +101,9 @@ export class StateMachineDriver {
   }
 
   get #isDue(): boolean {
-    const entries = this.#appliedIndex - this.#snapshotIndex;
-    if (this.#bytes >= this.#snapshotEveryBytes || entries >= maxEntriesPerSnapshot) return true;
-    return entries >= minEntriesForEarlySnapshot && this.#bytes >= this.#snapshotBytes;
-  }
-
-  #resetCounters(): void {
-    this.#snapshotIndex = this.#appliedIndex;
-    this.#bytes = 0;
+    const reaches = (multiple: number): boolean =>
+      Math.floor(this.#appliedIndex / multiple) > Math.floor(this.#commandIndex / multiple);
+    if (this.#bytes >= this.#snapshotEveryBytes || reaches(maxEntriesPerSnapshot)) return true;
+    return reaches(minEntriesForEarlySnapshot) && this.#bytes >= this.#snapshotBytes;
   }
 }
