@@ -2,6 +2,7 @@ import { History } from '../../proto/generated/highwater/metadata/v1/records.ts'
 import type { RegisterBrokerRequest } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { Address } from '../../proto/model/host-port.ts';
 import type { IncarnationId, NodeId, StorageId } from '../../proto/model/ids.ts';
@@ -135,6 +136,12 @@ export class Registration {
   }
 
   async saveStorageStamp(stamp: number): Promise<void> {
+    // Saving it would make the old data look current. After a restart, the replicas are suspect.
+    if (stamp > this.#latest.stamp + 1)
+      throw new HighwaterError(
+        'STALE_BROKER_EPOCH',
+        `this machine was reverted to a snapshot: it has storage stamp ${this.#latest.stamp}, but the controllers have seen a later one. Start the node again, and it will copy what it has lost from the other replicas`,
+      );
     if (stamp > this.#latest.stamp) await this.#save({ stamp });
   }
 

@@ -33,6 +33,7 @@ import {
   hardStateKey,
   type LogBounds,
   lastPosition,
+  type StoredEntry,
   snapshotKey,
 } from './store-rows.ts';
 import { loadSalvaged } from './store-salvage.ts';
@@ -214,7 +215,7 @@ export function loadQuorum(store: KeyValueStore): LoadResult {
   const boundsValue = store.get('quorum', boundsKey);
   const bounds = boundsValue === undefined ? undefined : decodeBounds(boundsValue);
   const snapshot = loadSnapshot(store);
-  const { base, entries, stray, durableTo } = loadLog(store, { base: bounds?.base, snapshot });
+  const { base, entries, stray, durableTo } = loadLog(store, { bounds, snapshot });
   const last = entries.at(-1)?.index ?? base.index;
   // Without the bounds, any index may have been acknowledged.
   const recordedTo = bounds?.lastIndex ?? Number.POSITIVE_INFINITY;
@@ -226,13 +227,15 @@ export function loadQuorum(store: KeyValueStore): LoadResult {
   const formerLast = bounds?.lastIndex === lostTo ? lastPosition(bounds) : undefined;
   const marked = isDamaged ? withDamage(hard, lostTo, formerLast) : hard;
   const end = kept.at(-1)?.index ?? base.index;
+  // Only its successors show that an entry is not an old one that a later leader has replaced.
+  const mayBeStale = isDamaged && kept.at(-1)?.term !== bounds?.lastTerm;
   const loaded = {
     hard: marked,
     snapshot: snapshot === 'damaged' ? undefined : snapshot,
     base,
     entries: kept,
     salvaged: marked.damage && loadSalvaged(store, end, snapshot === 'damaged'),
-    commitIndex: logIndex(Math.min(bounds?.commitIndex ?? 0, end)),
+    commitIndex: logIndex(mayBeStale ? 0 : Math.min(bounds?.commitIndex ?? 0, end)),
   };
   const torn = stray + entries.length - kept.length;
   const isRebased = bounds !== undefined && base.index !== bounds.base.index;
@@ -288,19 +291,21 @@ function loadSnapshot(store: KeyValueStore): Snapshot | 'damaged' | undefined {
 function loadLog(
   store: KeyValueStore,
   known: {
-    readonly base: LogPosition | undefined;
+    readonly bounds: LogBounds | undefined;
     readonly snapshot: Snapshot | 'damaged' | undefined;
   },
 ): FoundEntries & { readonly base: LogPosition } {
-  const { base: recorded, snapshot } = known;
+  const { bounds, snapshot } = known;
+  const recorded = bounds?.base;
   const covered = snapshot === 'damaged' ? logStart : (snapshot ?? logStart);
   const atSnapshot = { index: covered.index, term: covered.term };
   const isUsable = snapshot !== 'damaged' && (recorded?.index ?? covered.index) <= covered.index;
   const base = isUsable ? (recorded ?? atSnapshot) : atSnapshot;
-  const found = loadEntries(store, base);
+  const found = loadEntries(store, base, bounds);
   const last = found.entries.at(-1)?.index ?? base.index;
-  if (last >= covered.index) return { ...found, base };
-  return { ...loadEntries(store, atSnapshot), base: atSnapshot };
+  const { term } = found.entries[covered.index - base.index - 1] ?? base;
+  if (last >= covered.index && term === covered.term) return { ...found, base };
+  return { ...loadEntries(store, atSnapshot, bounds), base: atSnapshot };
 }
 
 interface FoundEntries {
@@ -312,7 +317,7 @@ interface FoundEntries {
   readonly durableTo: number;
 }
 
-function loadEntries(store: KeyValueStore, base: LogPosition): FoundEntries {
+function loadEntries(store: KeyValueStore, base: LogPosition, bounds?: LogBounds): FoundEntries {
   const entries: LogEntry[] = [];
   let term = base.term;
   let stray = 0;
@@ -322,7 +327,7 @@ function loadEntries(store: KeyValueStore, base: LogPosition): FoundEntries {
     const stored = decodeEntry(value);
     durableTo = Math.max(durableTo, stored?.durableBefore ?? 0);
     const isNext = stray === 0 && key.equals(entryKey(index)) && stored?.entry.index === index;
-    if (stored === undefined || !isNext || stored.entry.term < term) {
+    if (stored === undefined || !isNext || !fitsTerms(stored, term, bounds)) {
       stray++;
       continue;
     }
@@ -330,6 +335,16 @@ function loadEntries(store: KeyValueStore, base: LogPosition): FoundEntries {
     entries.push(stored.entry);
   }
   return { entries, stray, durableTo };
+}
+
+/** A stale block can bring back a replaced entry, which is valid but has another term (rule B4.15). */
+function fitsTerms(
+  { entry, previousTerm }: StoredEntry,
+  before: Term,
+  bounds?: LogBounds,
+): boolean {
+  if (entry.term < before || (previousTerm ?? before) !== before) return false;
+  return entry.index !== bounds?.lastIndex || entry.term === (bounds.lastTerm ?? entry.term);
 }
 
 /** New damage adds to any that is not repaired yet. */

@@ -271,7 +271,7 @@ export const harnesses: readonly Harness[] = [
   {
     name: 'lost-logs',
     areas: ['lost-logs'],
-    lastSeed: 6,
+    lastSeed: 7,
     load: loader<typeof LostLogs>('test/sim/scenarios/lost-logs.ts', (module, seed) =>
       module.lostLogRuns[seed - 1]?.(),
     ),

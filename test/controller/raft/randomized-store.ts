@@ -36,11 +36,17 @@ export async function runRandomizedStore(seed: number): Promise<void> {
   const olderBounds: (Buffer | undefined)[] = [];
   /** The `durableBefore` index recorded by the last append. */
   let groupFrom = 0;
+  /** The entries as they were before the last truncation. */
+  let staleRows: KeyValueChange[] = [];
   for (let step = 2 + random.below(12); step > 0; step--) {
     const { effects, after } = randomWrite(random, known, step);
     olderBounds.push((await openKeyValues(storage)).get('quorum', boundsKey));
     for (const effect of effects) {
       if (effect.kind === 'append') groupFrom = (effect.entries[0]?.index ?? 1) - 1;
+    }
+    if (effects[0]?.kind === 'truncate') {
+      const rows = (await openKeyValues(storage)).range('quorum-log', {});
+      staleRows = Array.from(rows, (row) => ({ table: 'quorum-log', ...row }));
     }
     await store.persist(effects);
     known = after;
@@ -51,12 +57,38 @@ export async function runRandomizedStore(seed: number): Promise<void> {
   const isOlder = random.below(4) === 0;
   const value = olderBounds[random.below(olderBounds.length)];
   const older = { table: 'quorum', key: boundsKey, value };
-  await keyValues.commit([isOlder ? older : randomCorruption(random, keyValues)]);
+  const change = isOlder ? older : randomCorruption(random, keyValues);
+  if (staleRows.length > 0 && random.below(2) === 0)
+    return checkStaleBlock(
+      keyValues,
+      staleRows.slice(0, 1 + random.below(staleRows.length)),
+      known,
+    );
+  await keyValues.commit([change]);
   const { loaded, recovery } = await openQuorumStore(keyValues);
   const isReported = loaded.hard.damage !== undefined && recovery.damagedFrom !== undefined;
   // With stale bounds, the last append looks like an incomplete write and may be discarded.
   const requiredTo = isOlder ? groupFrom : lastOf(known);
   check(loaded, known, isReported ? 0 : requiredTo);
+}
+
+/** Old entries may stay in a damaged log, as a deposed leader's do, but must not count as committed. */
+async function checkStaleBlock(
+  keyValues: KeyValueStore,
+  rows: readonly KeyValueChange[],
+  known: Acknowledged,
+): Promise<void> {
+  await (await openQuorumStore(keyValues)).persist([], logIndex(lastOf(known)));
+  await keyValues.commit(rows.filter(({ table, key }) => keyValues.get(table, key) !== undefined));
+  const { loaded } = await openQuorumStore(keyValues);
+  const trustedTo = loaded.hard.damage === undefined ? Infinity : (loaded.commitIndex ?? 0);
+  const coveredTo = loaded.snapshot?.index ?? 0;
+  for (const { index, term } of loaded.entries)
+    invariant(
+      index > Math.max(trustedTo, coveredTo) ||
+        known.entries.some((entry) => entry.index === index && entry.term === term),
+      'B4.15 a replaced entry must not return as committed',
+    );
 }
 
 /** Picks the next write: an append, a truncation with an append, or a snapshot. */
@@ -93,7 +125,9 @@ function randomWrite(
   const append: PersistEffect = { kind: 'append', entries: added };
   const kept = known.entries.filter(({ index }) => index < from);
   return {
-    effects: truncates ? [{ kind: 'truncate', from: logIndex(from) }, append] : [append],
+    effects: truncates
+      ? [{ kind: 'truncate', from: logIndex(from), lastTerm: makeTerm(termOf(from - 1)) }, append]
+      : [append],
     after: { ...known, entries: [...kept, ...added] },
   };
 }

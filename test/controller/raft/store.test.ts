@@ -4,6 +4,7 @@ import type { LogEntry } from '../../../controller/raft/core/log.ts';
 import { openQuorumStore } from '../../../controller/raft/store.ts';
 import {
   boundsKey,
+  chunkKey,
   entryKey,
   hardStateKey,
   quorumTables,
@@ -139,6 +140,48 @@ describe('Raft log store', () => {
     expect([...keyValues.range('quorum-damaged', {})]).toHaveLength(3);
     const again = await openQuorumStore(keyValues);
     expect(again.loaded.hard.damage).toEqual({ term: 1, lostTo: 5, last: { index: 5, term: 1 } });
+  });
+
+  it.each([
+    { stale: [3], missing: [] },
+    { stale: [4], missing: [] },
+    { stale: [3, 4, 5], missing: [] },
+    { stale: [3], missing: [4] },
+  ])(
+    'never applies the replaced entries $stale that a stale block brings back (missing: $missing)',
+    async ({ stale, missing }) => {
+      const keyValues = await openKeyValues(await populatedStorage());
+      const rows = [...stale, ...missing].map((index) => ({
+        table: 'quorum-log',
+        key: entryKey(index),
+        value: stale.includes(index) ? keyValues.get('quorum-log', entryKey(index)) : undefined,
+      }));
+      const truncate = { kind: 'truncate', from: logIndex(3), lastTerm: makeTerm(1) } as const;
+      const replacements = append(entry(3, 2), entry(4, 2), entry(5, 2));
+      await (await openQuorumStore(keyValues)).persist([truncate, replacements], logIndex(5));
+      await keyValues.commit(rows);
+      const { loaded } = await openQuorumStore(keyValues);
+      expect(loaded.hard.damage?.last).toEqual({ index: 5, term: 2 });
+      const committed = loaded.entries.slice(0, loaded.commitIndex);
+      expect(committed.filter(({ index, term }) => index >= 3 && term === 1)).toEqual([]);
+    },
+  );
+
+  it('reports damage when an entry is stored under the key of another', async () => {
+    const keyValues = await openKeyValues(await populatedStorage());
+    const value = keyValues.get('quorum-log', entryKey(2));
+    await keyValues.commit([{ table: 'quorum-log', key: entryKey(4), value }]);
+    expect((await openQuorumStore(keyValues)).recovery.damagedFrom).toBe(4);
+  });
+
+  it('reports damage when a chunk of the snapshot has the bytes of an older one', async () => {
+    const keyValues = await openKeyValues(await populatedStorage());
+    const store = await openQuorumStore(keyValues);
+    await store.persist([{ kind: 'install-snapshot', snapshot: snapshotAt(9, 'new') }]);
+    const key = chunkKey(logIndex(9), 0);
+    await keyValues.commit([{ table: 'quorum-snapshot', key, value: Buffer.from('old') }]);
+    const { loaded } = await openQuorumStore(keyValues);
+    expect([loaded.snapshot, loaded.hard.damage?.lostTo]).toEqual([undefined, 9]);
   });
 
   it('reports damage when the log ends before its recorded last index', async () => {

@@ -59,6 +59,19 @@ export const lostLogMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'lost-logs/trust-reverted-machine',
+    rule: 'B3.10',
+    breaks:
+      'A broker that was reverted with its memory adopts the current stamp, and stays electable.',
+    patches: [
+      {
+        file: 'broker/cluster/registration.ts',
+        find: 'stamp > this.#latest.stamp + 1',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'lost-logs/ignore-checksums',
     rule: 'B5.12',
     breaks: 'Rows that fail their checksum are used.',

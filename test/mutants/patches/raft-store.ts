@@ -57,6 +57,24 @@ export const raftStoreMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'raft-store/accept-stale-entry',
+    rule: 'B4.15',
+    breaks: 'An entry that was replaced, and that a stale block has brought back, goes unnoticed.',
+    patches: [
+      {
+        file: 'controller/raft/store.ts',
+        find: '(previousTerm ?? before) !== before',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'raft-store/commit-stale-entry',
+    rule: 'B4.15',
+    breaks: 'The stored commit index covers entries of a damaged log that may have been replaced.',
+    patches: [{ file: 'controller/raft/store.ts', find: 'mayBeStale ? 0 :', replace: '' }],
+  },
+  {
     name: 'raft-repair/end-early',
     rule: 'B4.23',
     breaks: 'A damaged member leads before its log has reached its former end.',

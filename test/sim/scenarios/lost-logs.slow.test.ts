@@ -7,6 +7,7 @@ import {
   expectNeverCreatedLogToLead,
   expectNoElectionOfLostLog,
   expectOlderStoreNoticed,
+  expectRevertedMachineNoticed,
   expectTailKeptWithoutActiveFlag,
   type Loss,
   losses,
@@ -36,6 +37,10 @@ describe.each([1, 2] as const)(
 
 describe('a broker whose row of an aborted transaction has a damaged key', () => {
   it('still hides the aborted records', expectAbortRebuilt);
+});
+
+describe('a broker whose machine was reverted with its memory', () => {
+  it('exits, and is suspect after its restart', expectRevertedMachineNoticed);
 });
 
 describe('a compacted log whose row is gone', () => {

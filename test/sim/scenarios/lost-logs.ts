@@ -2,6 +2,7 @@
 import { deepStrictEqual, ok, strictEqual } from 'node:assert';
 import { encodeLogKey, logName } from '../../../broker/storage/log-key.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
+import { encodeChange, record } from '../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import type { KeyValueChange, KeyValueEntry } from '../../../proto/runtime/key-value.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
@@ -143,6 +144,24 @@ export async function expectOlderStoreNoticed(featureLevel: 1 | 2): Promise<void
   deepStrictEqual([scene.state()?.leader, scene.state()?.suspects], [undefined, [first.id]]);
 }
 
+/** The controllers know a later stamp than the running broker, as after its machine was reverted. */
+export async function expectRevertedMachineNoticed(): Promise<void> {
+  const scene = await lostLogScene(2);
+  const { time, world, cluster, first } = scene;
+  await scene.create('t', [first]);
+  await scene.send('only');
+  await time.advance(1_000);
+  const broker = cluster.image.brokers.get(first.id);
+  const quorum = cluster.activeController?.running?.controller?.quorum;
+  ok(broker && quorum);
+  const stamped = record('brokerStamped', { ...broker, storageStamp: broker.storageStamp + 1 });
+  await scene.run(quorum.propose(encodeChange([stamped])));
+  await time.advance(1_000);
+  ok(world.reached.has('node-failed STALE_BROKER_EPOCH'), 'B3.10 a reverted broker carried on');
+  await time.advance(10_000);
+  deepStrictEqual([scene.state()?.leader, scene.state()?.suspects], [undefined, [first.id]]);
+}
+
 export async function expectTailKeptWithoutActiveFlag(featureLevel: 1 | 2): Promise<void> {
   const scene = await lostLogScene(featureLevel);
   await scene.create('t', [scene.first]);
@@ -197,4 +216,5 @@ export const lostLogRuns: readonly (() => Promise<void>)[] = [
   () => expectTailKeptWithoutActiveFlag(1),
   () => expectNeverCreatedLogToLead(2),
   expectAbortRebuilt,
+  expectRevertedMachineNoticed,
 ];

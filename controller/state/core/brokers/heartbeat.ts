@@ -65,7 +65,10 @@ export function decideHeartbeat(
   const { nodeId, brokerEpoch } = broker;
   const incarnation = { nodeId, brokerEpoch };
   const subject = `broker ${nodeId}`;
-  const nextStorageStamp = broker.storageStamp + (renewsStamp ? 1 : 0);
+  // Either the heartbeat was delayed, or the machine was reverted with its memory. In that case the
+  // renewal skips a stamp, from which the broker can tell (rule B3.10).
+  const isBehind = request.storageStamp < broker.storageStamp;
+  const nextStorageStamp = broker.storageStamp + (renewsStamp || isBehind ? 1 : 0);
   const result = (fenced: boolean, mayShutDown = false): HeartbeatResult => ({
     fenced,
     wasFenced: false,
@@ -87,7 +90,7 @@ export function decideHeartbeat(
   if (broker.state === 'fenced') {
     // A broker may serve only once it has applied its own registration (rule B3.12).
     const hasMetadata = request.revision >= brokerEpoch;
-    const isReady = hasMetadata && !request.diskFailing;
+    const isReady = hasMetadata && !request.diskFailing && !isBehind;
     if (!isReady || request.wantsShutdown) return decided(result(true, request.wantsShutdown));
     return unfence('the broker caught up with the metadata');
   }

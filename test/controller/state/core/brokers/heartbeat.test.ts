@@ -47,6 +47,13 @@ describe('broker heartbeat', () => {
     expect(world.broker(2).storageStamp).toBe(1);
   });
 
+  it('does not unfence a broker whose stamp has gone back, and skips a stamp to tell it', () => {
+    const world = new DecisionWorld();
+    world.commit(world.register(2, 2, { storageStamp: 5 }));
+    const result = world.heartbeat(2, { storageStamp: 4 });
+    expect(result).toMatchObject({ fenced: true, nextStorageStamp: 6 });
+  });
+
   it('adopts a higher data directory stamp after the quorum has lost the ones it issued', () => {
     const world = worldWithTopic();
     world.heartbeat(2, { storageStamp: 5 });
