@@ -26,8 +26,14 @@ export class DamageCluster {
     this.#ports = ports;
   }
 
-  static async create(root: string): Promise<DamageCluster> {
-    return new DamageCluster(root, await freePorts(3 * roles.length));
+  /** Creates clusters that share no port, in folders of `root`. */
+  static async create(root: string, count = 1): Promise<DamageCluster[]> {
+    const size = 3 * roles.length;
+    const ports = await freePorts(count * size);
+    return Array.from(
+      { length: count },
+      (_, at) => new DamageCluster(join(root, `${at}`), ports.splice(0, size)),
+    );
   }
 
   dataOf(id: number): string {

@@ -6,15 +6,17 @@ import { DamageCluster } from '../damage/damage-cluster.ts';
 import { prepareData, runTrial } from '../damage/trials.ts';
 
 describe('a node whose real files were damaged while it was down', () => {
+  let root: string;
   let cluster: DamageCluster;
   let contents: Awaited<ReturnType<typeof prepareData>>;
   beforeAll(async () => {
-    cluster = await DamageCluster.create(await mkdtemp(join(tmpdir(), 'highwater-damage-')));
+    root = await mkdtemp(join(tmpdir(), 'highwater-damage-'));
+    [cluster] = (await DamageCluster.create(root)) as [DamageCluster];
     contents = await prepareData(cluster);
   }, 120_000);
   afterAll(async () => {
     await cluster.killAll();
-    await rm(cluster.root, { recursive: true });
+    await rm(root, { recursive: true });
   });
 
   it.each([
