@@ -3,7 +3,7 @@
  * and the segment files.
  */
 
-import { cpSync, mkdtempSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -13,6 +13,7 @@ import type { NetworkDescription } from '../../proto/model/network.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';
 import { SeededRandom } from '../support/runtime/seeded-random.ts';
+import { anyTimestamp } from './faults/clock-faults.ts';
 import { replicationFactor, waitUntilHealthy } from './faults/fault.ts';
 import { auditFiles, listAssignments, readAllReplicas } from './final-checks.ts';
 import {
@@ -24,7 +25,7 @@ import {
   inconclusiveReason,
 } from './history/checker.ts';
 import type { Operation } from './history/operation.ts';
-import { heal, type InjectionReport, injectFaults } from './injector.ts';
+import { heal, type InjectionReport, injectFaults, longRunMinutes } from './injector.ts';
 import { createApplicationUser, operator } from './logins.ts';
 import { ChaosProducer, ChaosReader } from './workload.ts';
 import { startWorkloads } from './workloads/catalog.ts';
@@ -42,10 +43,18 @@ export interface ChaosOptions {
 
 export interface ChaosResult extends InjectionReport {
   readonly report: HistoryReport;
+  readonly repairs: Repairs;
   /** One entry per optional workload. */
   readonly summaries: readonly string[];
   /** Empty if the run passed. */
   readonly violations: readonly string[];
+}
+
+/** What the nodes have logged about repairs, over all their processes. */
+interface Repairs {
+  readonly batchRepairs: number;
+  readonly batches: number;
+  readonly raftLogs: number;
 }
 
 /** One more than the replication factor, so that partitions can be reassigned. */
@@ -83,6 +92,8 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
       random,
       log,
     });
+    for (const { name, isInternal } of await client.admin.listTopics())
+      if (!isInternal) await client.admin.alterTopic(name, anyTimestamp);
     const injected = await injectFaults({
       cluster,
       client,
@@ -112,7 +123,12 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
     violations.push(...report.anomalies.filter(isForbidden).map(formatAnomaly));
     const inconclusive = inconclusiveReason(report);
     if (inconclusive !== undefined) violations.push(`inconclusive run: ${inconclusive}`);
-    return { ...injected, report, violations, summaries: workloads.map(({ summary }) => summary) };
+    const repairs = countRepairs(cluster);
+    if (repairs.batches === 0 && minutes >= longRunMinutes && options.only === undefined)
+      violations.push('inconclusive run: no damaged batch was repaired');
+    violations.push(...loggedEvents(cluster, 'metadata-forked', 'records-lost'));
+    const summaries = workloads.map(({ summary }) => summary);
+    return { ...injected, report, repairs, violations, summaries };
   } catch (caught) {
     for (const line of summarizeViolations(violations)) log(line);
     violations.push(`the run could not finish: ${String(caught)}`);
@@ -123,6 +139,23 @@ export async function runChaos(options: ChaosOptions): Promise<ChaosResult> {
       log(`saved ${saveEvidence(options.seed, cluster, history, violations)}`);
     await cluster.stop();
   }
+}
+
+function loggedEvents(cluster: ProcessCluster, ...events: string[]): string[] {
+  return cluster.nodes
+    .flatMap(({ logPath }) => readFileSync(logPath, 'utf8').split('\n'))
+    .filter((line) => events.some((event) => line.includes(`"event":"${event}"`)));
+}
+
+function countRepairs(cluster: ProcessCluster): Repairs {
+  const sizes = loggedEvents(cluster, 'batches-repaired').map((line) =>
+    Number(/"batches":(\d+)/.exec(line)?.[1] ?? 0),
+  );
+  return {
+    batchRepairs: sizes.length,
+    batches: sizes.reduce((sum, size) => sum + size, 0),
+    raftLogs: loggedEvents(cluster, 'quorum-log-repaired').length,
+  };
 }
 
 /** Saves the nodes' data and logs, the bucket, the client history and every violation. */

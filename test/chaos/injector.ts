@@ -14,7 +14,7 @@ import {
   spread,
   transferController,
 } from './faults/admin-faults.ts';
-import { jumpClock } from './faults/clock-faults.ts';
+import { clockVariants, jumpClock } from './faults/clock-faults.ts';
 import {
   corruptJournal,
   corruptLiveSegment,
@@ -22,9 +22,15 @@ import {
   replaceDisk,
   tearLogTails,
 } from './faults/corruption-faults.ts';
-import { failingDisk, failingFlush, fullDisk, slowDisk } from './faults/disk-faults.ts';
+import {
+  failingDisk,
+  failingFlush,
+  flushVariants,
+  fullDisk,
+  slowDisk,
+} from './faults/disk-faults.ts';
 import { type Fault, type FaultStats, waitUntilHealthy } from './faults/fault.ts';
-import { damageFiles } from './faults/file-faults.ts';
+import { damageFiles, fileVariants } from './faults/file-faults.ts';
 import { bridge, deafen, isolate, mute, slowLinks } from './faults/network-faults.ts';
 import {
   hang,
@@ -35,6 +41,7 @@ import {
   restartLoop,
   rollingRestart,
 } from './faults/process-faults.ts';
+import { scatterDamage, scatterVariants } from './faults/scattered-damage.ts';
 
 /** All faults, keyed by their `--only` name. Those with a long recovery have a lower weight. */
 export const faults: Readonly<Record<string, Fault>> = {
@@ -43,7 +50,7 @@ export const faults: Readonly<Record<string, Fault>> = {
   'restart-loop': { weight: 2, run: restartLoop },
   hang: { weight: 3, run: hang },
   'kill-all': { weight: 2, run: killAll },
-  outage: { weight: 1, needsHealthyCluster: true, run: outage },
+  outage: { weight: 1, needsHealthyCluster: true, required: ['replicas rebuilt'], run: outage },
   'rolling-restart': { weight: 1, needsHealthyCluster: true, run: rollingRestart },
   cut: { weight: 3, run: isolate },
   mute: { weight: 2, run: mute },
@@ -65,9 +72,20 @@ export const faults: Readonly<Record<string, Fault>> = {
   spread: { weight: 1, run: spread },
   alter: { weight: 1, run: alter },
   'remove-broker': { weight: 1, needsHealthyCluster: true, run: removeBroker },
-  'damage-files': { weight: 3, needsHealthyCluster: true, run: damageFiles },
-  'failing-flush': { weight: 1, needsHealthyCluster: true, run: failingFlush },
-  'clock-jump': { weight: 2, needsHealthyCluster: true, run: jumpClock },
+  'damage-files': {
+    weight: 3,
+    needsHealthyCluster: true,
+    required: fileVariants,
+    run: damageFiles,
+  },
+  scatter: { weight: 2, needsHealthyCluster: true, required: scatterVariants, run: scatterDamage },
+  'failing-flush': {
+    weight: 1,
+    needsHealthyCluster: true,
+    required: flushVariants,
+    run: failingFlush,
+  },
+  'clock-jump': { weight: 2, needsHealthyCluster: true, required: clockVariants, run: jumpClock },
 };
 
 /**
@@ -100,10 +118,22 @@ export interface InjectionReport {
 }
 
 const maxFaultMs = 3_000;
-/** Only the chaos run tries these on real processes, so no seed's mix may leave them out of a long run. */
-const requiredFaults = ['outage', 'damage-files', 'failing-flush', 'clock-jump'];
+/** A run of at least this length must reach every required variant, and repair a batch. */
+export const longRunMinutes = 10;
+/** Until then, only the seed's mix is used. */
+const requiredAfterMs = 120_000;
 
-/** Injects faults until time runs out. About half start before the cluster has recovered. */
+/** The faults that have yet to reach a required variant. */
+function unfinishedFaults({ reached }: FaultStats): string[] {
+  return Object.keys(faults).filter((name) =>
+    faults[name]?.required?.some((variant) => !reached.has(variant)),
+  );
+}
+
+/**
+ * Injects faults until time runs out. About half start before the cluster has recovered. Every second
+ * one is a required one, while any is left. On a slow machine, a long run may take twice its time for those.
+ */
 export async function injectFaults(options: InjectionOptions): Promise<InjectionReport> {
   const { client, cluster, random, log } = options;
   const counts = new Map<string, number>();
@@ -116,20 +146,25 @@ export async function injectFaults(options: InjectionOptions): Promise<Injection
   };
   const bag = options.only ?? chooseFaultMix(random.fork('swarm'));
   log(`fault mix: ${[...new Set(bag)].join(', ')}`);
-  const end = performance.now() + options.minutes * 60_000;
-  const dueMs = performance.now() + 120_000;
-  while (performance.now() < end) {
-    const isDue = options.only === undefined && performance.now() > dueMs;
-    const missed = isDue ? requiredFaults.find((name) => !counts.has(name)) : undefined;
-    const name = missed ?? oneOf(random, bag);
+  const [startMs, runMs] = [performance.now(), options.minutes * 60_000];
+  for (let step = 0; ; step++) {
+    const elapsedMs = performance.now() - startMs;
+    const unfinished = options.only === undefined ? unfinishedFaults(stats) : [];
+    const isOvertime = elapsedMs >= runMs;
+    if (isOvertime && (unfinished.length === 0 || options.minutes < longRunMinutes)) break;
+    if (elapsedMs >= 2 * runMs)
+      return { counts, stats, failure: `did not reach every variant of ${unfinished.join(', ')}` };
+    const isDue = isOvertime || (elapsedMs > requiredAfterMs && step % 2 === 0);
+    const name = oneOf(random, isDue && unfinished.length > 0 ? unfinished : bag);
     const fault = faults[name];
     if (fault === undefined) throw new Error(`unknown fault "${name}"`);
     const context = {
       cluster,
       client,
       stats,
+      log,
       // Forked, so that a fault's choices depend only on its position in the run.
-      random: random.fork(`${name} ${[...counts.values()].reduce((sum, count) => sum + count, 0)}`),
+      random: random.fork(`${name} ${step}`),
       node: random.below(cluster.nodes.length) + 1,
       durationMs: random.below(maxFaultMs),
     };

@@ -17,7 +17,8 @@ const usage = `Injects random faults into a four-node cluster under load, then c
   --network NAME     ${Object.keys(networkPresets).join(', ')}
   --link LINK        change a link of that network, such as 1-3:80ms,jitter=5ms; repeatable
 
-The kafka workload needs Python 3. Some workloads need a few minutes to be conclusive.
+The kafka workload needs Python 3. Some workloads need a few minutes to be conclusive. Without --only, a run
+of ten minutes or more goes on until it has reached every kind of damage, and fails if no batch was repaired.
 
 Exits with 1 if a guarantee was broken, if a node crashed, if corruption went undetected, or if a fault
 could not be completed. The nodes' data and logs, the client history and all violations are then in
@@ -44,7 +45,7 @@ function parseSeeds(text: string): string[] {
 
 function formatReport(
   seed: string,
-  { report, violations, counts, stats, summaries }: ChaosResult,
+  { report, violations, counts, stats, repairs, summaries }: ChaosResult,
 ): string[] {
   const { ok, fail, info } = report.sends;
   const rate = ((100 * ok) / Math.max(1, ok + fail + info)).toFixed(1);
@@ -53,6 +54,7 @@ function formatReport(
     `seed ${seed}: ${ok} acknowledged (${rate} %), ${fail} rejected, ${info} indeterminate; ${report.recordsRead} read`,
     `  ${[...counts.values()].reduce((sum, count) => sum + count, 0)} faults: ${times.map(([name, count]) => `${name} ${count}`).join(', ')}`,
     `  ${stats.kills} kills, ${stats.diskExits} exits on disk errors, ${stats.diskOperationsHit} disk operations delayed or failed, ${stats.filesCorrupted} files corrupted`,
+    `  ${repairs.batchRepairs} batch repairs of ${repairs.batches} batches, ${repairs.raftLogs} Raft logs repaired`,
     ...(stats.reached.size === 0
       ? []
       : [

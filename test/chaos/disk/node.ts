@@ -6,6 +6,11 @@ import { DiskFaultWatcher, FaultyFileSystem, faultyKeyValueOpener } from './faul
 await runLossyServer((runtime, config) => {
   const watcher = DiskFaultWatcher.start(runtime.absolutePath(config.dataDirectory));
   const realNow = Date.now;
+  // Some libraries read the time with `new Date()`.
+  globalThis.Date = new Proxy(Date, {
+    construct: (target, args, subclass) =>
+      Reflect.construct(target, args.length > 0 ? args : [Date.now()], subclass) as object,
+  });
   process.on('message', ({ wallSkewMs }: { readonly wallSkewMs?: number }) => {
     if (wallSkewMs !== undefined) Date.now = () => realNow() + wallSkewMs;
   });

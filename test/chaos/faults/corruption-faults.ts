@@ -1,7 +1,6 @@
 /**
  * Faults that corrupt, truncate or delete a node's files. The node must detect the damage, log it
- * and replicate the missing data. Only one node of a healthy cluster is damaged at a time, because
- * acknowledgements do not guarantee surviving more.
+ * and replicate the missing data. Each damages one node of a healthy cluster.
  */
 
 import {
@@ -139,7 +138,7 @@ export async function replaceDisk(context: FaultContext): Promise<void> {
 }
 
 /** Undetected corruption fails the run, just as data loss does. */
-async function waitForRepair(path: string, isRepaired: () => boolean): Promise<void> {
+export async function waitForRepair(path: string, isRepaired: () => boolean): Promise<void> {
   await until(
     () => Promise.resolve(isRepaired()),
     (isDone) => isDone,
@@ -189,13 +188,13 @@ function reportsDamage(line: string, log: string): boolean {
   return isEventOf(line, 'log-damaged', log);
 }
 
-function isEventOf(line: string, event: string, log: string): boolean {
+export function isEventOf(line: string, event: string, log: string): boolean {
   const partition = log.replace(/-(\d+)$/, '","partition":$1,');
   return line.includes(`"event":"${event}"`) && line.includes(partition);
 }
 
 /** Returns a function that reads the lines logged since this call. */
-function tailLog(logPath: string): () => string[] {
+export function tailLog(logPath: string): () => string[] {
   const { length } = readFileSync(logPath, 'utf8');
   return () => readFileSync(logPath, 'utf8').slice(length).split('\n');
 }
@@ -206,7 +205,7 @@ function listSegments(data: string): string[][] {
   return listDirectory(logs).map((log) => segmentsIn(join(logs, log)));
 }
 
-function segmentsIn(folder: string): string[] {
+export function segmentsIn(folder: string): string[] {
   return listDirectory(folder)
     .filter((name) => /^\d{20}\.log$/.test(name))
     .map((name) => join(folder, name));
@@ -231,10 +230,13 @@ function pickSealedSegment(data: string, random: SeededRandom): string | undefin
   return sealed.length === 0 ? undefined : oneOf(random, sealed);
 }
 
-function flipRandomBit(path: string, random: SeededRandom): void {
+export function flipRandomBit(
+  path: string,
+  random: SeededRandom,
+  at = random.below(statSync(path).size),
+): void {
   const file = openSync(path, 'r+');
   const byte = Buffer.alloc(1);
-  const at = random.below(statSync(path).size);
   readSync(file, byte, 0, 1, at);
   writeSync(file, Buffer.of((byte[0] ?? 0) ^ (1 << random.below(8))), 0, 1, at);
   fsyncSync(file);

@@ -8,7 +8,7 @@ import {
   setDiskFaults,
   takeHits,
 } from '../disk/faulty-disk.ts';
-import { type FaultContext, reach, recoveryTimeoutMs } from './fault.ts';
+import { type FaultContext, leastReached, reach, recoveryTimeoutMs } from './fault.ts';
 import { killHard } from './process-faults.ts';
 
 const operations: readonly DiskOperation[] = ['read', 'write', 'sync', 'commit'];
@@ -55,11 +55,14 @@ export async function failingDisk(context: FaultContext): Promise<void> {
   node.start();
 }
 
+export const flushVariants = ['failed sync', 'failed commit'];
+
 /** Fails the flushes of logs, or the commits of the stores, until the node exits, as it must (rule B5.2). */
 export async function failingFlush(context: FaultContext): Promise<void> {
-  const { cluster, random, stats } = context;
+  const { cluster, stats } = context;
   const node = cluster.node(context.node);
-  const operation = oneOf(random, ['sync', 'commit'] as const);
+  const variant = leastReached(context, flushVariants);
+  const operation = variant === 'failed sync' ? 'sync' : 'commit';
   await node.ready(recoveryTimeoutMs);
   setDiskFaults(node.data, { failing: [operation] });
   // A node that hosts no busy replica may flush nothing.
@@ -72,7 +75,7 @@ export async function failingFlush(context: FaultContext): Promise<void> {
   await until(isRunning, (runs) => !runs, `node ${node.id} to exit after a failed ${operation}`);
   stats.diskOperationsHit += hits;
   stats.diskExits++;
-  reach(stats, `failed ${operation}`);
+  reach(stats, variant);
   await killHard(context, node.id);
   node.start();
 }

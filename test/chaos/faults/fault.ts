@@ -3,6 +3,7 @@
 import { until } from '../../../broker/testing/cluster-view.ts';
 import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import type { Client, PartitionInfo } from '../../../client/index.ts';
+import { oneOf } from '../../fuzz/random.ts';
 import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export interface FaultContext {
@@ -13,6 +14,7 @@ export interface FaultContext {
   readonly node: number;
   readonly durationMs: number;
   readonly stats: FaultStats;
+  readonly log: (line: string) => void;
 }
 
 /** Reported at the end of a run, to show that the faults had an effect. */
@@ -33,11 +35,26 @@ export function reach({ reached }: FaultStats, variant: string): void {
   reached.set(variant, (reached.get(variant) ?? 0) + 1);
 }
 
+/** Chooses among the variants that have taken effect least often, so that a run soon reaches all. */
+export function leastReached<Variant extends string>(
+  { stats, random }: FaultContext,
+  variants: readonly Variant[],
+): Variant {
+  const count = (variant: string): number => stats.reached.get(variant) ?? 0;
+  const least = Math.min(...variants.map(count));
+  return oneOf(
+    random,
+    variants.filter((variant) => count(variant) === least),
+  );
+}
+
 export interface Fault {
   /** Relative probability of being chosen. */
   readonly weight: number;
   /** The cluster must be healthy before this fault and must recover before the next one. */
   readonly needsHealthyCluster?: boolean;
+  /** The variants that a long run must reach, because only it tries them on real processes. */
+  readonly required?: readonly string[];
   /** Injects the fault and lifts it. The cluster may still be recovering when this resolves. */
   readonly run: (context: FaultContext) => Promise<void>;
 }

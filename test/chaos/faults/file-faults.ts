@@ -1,17 +1,21 @@
 /**
  * Damages any file of a stopped node, including its real LMDB files, while a log of a second node
- * rots. Only the first can be rolled back, so every record and the quorum keep a current copy.
+ * rots. Only the first can be rolled back, so every record keeps a current copy.
+ *
+ * Nor can the metadata fork: any two majorities of the four voters share a second voter.
  */
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../broker/testing/cluster-view.ts';
 import type { ProcessNode } from '../../../broker/testing/process-node.ts';
 import { oneOf } from '../../fuzz/random.ts';
-import { damageRandomFile, findRefusal } from '../../support/file-damage.ts';
-import { corruptLiveSegment, replaceDisk } from './corruption-faults.ts';
+import { damageKinds, damageRandomFile, findRefusal } from '../../support/file-damage.ts';
+import { operator } from '../logins.ts';
+import { corruptLiveSegment, isEventOf, replaceDisk, tailLog } from './corruption-faults.ts';
 import {
   type FaultContext,
+  leastReached,
   othersThan,
   reach,
   recoveryTimeoutMs,
@@ -19,11 +23,16 @@ import {
 } from './fault.ts';
 import { killHard } from './process-faults.ts';
 
+const store = 'meta/data.mdb';
+export const fileVariants = [...damageKinds, `damage to ${store}`];
+
 export async function damageFiles(context: FaultContext): Promise<void> {
   const { cluster, client, random, stats } = context;
   const node = cluster.node(context.node);
   const stop = () => (random.below(2) === 0 ? killHard(context, node.id) : node.kill('SIGTERM'));
   const older = `${node.data}.older`;
+  // A voter is not ready until it has recovered from any earlier damage.
+  await Promise.all(cluster.nodes.map((each) => each.ready(recoveryTimeoutMs)));
   await stop();
   cpSync(node.data, older, { recursive: true });
   node.start();
@@ -32,9 +41,15 @@ export async function damageFiles(context: FaultContext): Promise<void> {
   await sleep(context.durationMs);
 
   await stop();
-  const damage = damageRandomFile({ data: node.data, olderCopies: [older], random });
+  const wanted = leastReached(context, fileVariants);
+  const kind = damageKinds.find((each) => each === wanted);
+  const damage = damageRandomFile(
+    { data: node.data, olderCopies: [older], random },
+    kind === undefined ? { prefix: store } : { kinds: [kind] },
+  );
   rmSync(older, { recursive: true });
   stats.filesCorrupted++;
+  context.log(`  ${damage.kind} ${damage.file} ${damage.details}`);
   const other = {
     ...context,
     node: oneOf(random, othersThan(cluster, node.id)),
@@ -45,8 +60,9 @@ export async function damageFiles(context: FaultContext): Promise<void> {
     recover(context, damage.file),
     hasSecondVictim ? corruptLiveSegment(other) : undefined,
   ]);
-  const place = damage.kind === 'old-directory' ? '' : ` in ${damage.file.split('/')[0]}`;
-  reach(stats, `${damage.kind}${place} (${outcome})`);
+  reach(stats, damage.kind);
+  if (damage.file === store && damage.kind !== 'old-directory') reach(stats, `damage to ${store}`);
+  if (outcome === 'refused') reach(stats, 'refusal to start');
   if (hasSecondVictim) reach(stats, 'damage on two nodes');
 }
 
@@ -54,6 +70,9 @@ export async function damageFiles(context: FaultContext): Promise<void> {
 async function recover(context: FaultContext, file: string): Promise<'started' | 'refused'> {
   const node = context.cluster.node(context.node);
   const logBytes = totalBytes(join(node.data, 'logs'));
+  const newLines = tailLog(node.logPath);
+  const hasRepaired = () =>
+    newLines().some((line) => isEventOf(line, 'batches-repaired', basename(dirname(file))));
   node.start();
   try {
     await node.ready(recoveryTimeoutMs);
@@ -64,18 +83,26 @@ async function recover(context: FaultContext, file: string): Promise<'started' |
     await replaceDisk(context);
     return 'refused';
   }
-  if (file.startsWith('logs/')) await waitForScrub(node, logBytes);
+  // Damage that is still undetected would add to that of the next fault.
+  if (file.startsWith('logs/') && file.endsWith('.log'))
+    await until(
+      async () => hasRepaired() || (await hasScrubbed(node, logBytes)),
+      Boolean,
+      `node ${node.id} to repair ${file} or scrub its logs`,
+      recoveryTimeoutMs,
+    );
   return 'started';
 }
 
-/** Damage that is still undetected would add to that of the next fault. The logs grow meanwhile. */
-async function waitForScrub(node: ProcessNode, logBytes: number): Promise<void> {
-  await until(
-    () => node.metric('highwater_scrubbed_bytes_total'),
-    (bytes = 0) => bytes >= 2 * logBytes,
-    `node ${node.id} to scrub its logs`,
-    recoveryTimeoutMs,
-  );
+/** The logs grow meanwhile, so only twice their size shows that the scrubber has made a whole pass. */
+async function hasScrubbed({ http }: ProcessNode, logBytes: number): Promise<boolean> {
+  const login = btoa(`${operator.user}:${operator.password}`);
+  const response = await fetch(`http://${http}/metrics`, {
+    headers: { authorization: `Basic ${login}` },
+  });
+  const metrics = await response.text();
+  if (!response.ok) throw new Error(`cannot read the metrics: ${metrics}`);
+  return Number(/^highwater_scrubbed_bytes_total (.+)$/m.exec(metrics)?.[1]) >= 2 * logBytes;
 }
 
 function totalBytes(folder: string): number {

@@ -1,7 +1,7 @@
 /** Faults that kill, pause and restart processes. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { spread } from './admin-faults.ts';
-import { type FaultContext, recoveryTimeoutMs, waitUntilHealthy } from './fault.ts';
+import { type FaultContext, reach, recoveryTimeoutMs, waitUntilHealthy } from './fault.ts';
 
 /** Sends SIGKILL. On the lossy disk this also discards unflushed data. */
 export async function killHard({ cluster, stats }: FaultContext, node: number): Promise<void> {
@@ -25,6 +25,7 @@ export async function outage(context: FaultContext): Promise<void> {
   await cluster.node(node).ready(recoveryTimeoutMs);
   // Otherwise it would host nothing, and faults on it would test little.
   await spread(context);
+  reach(context.stats, 'replicas rebuilt');
 }
 
 export async function restart({ cluster, node }: FaultContext): Promise<void> {
