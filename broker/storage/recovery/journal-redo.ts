@@ -98,7 +98,7 @@ export async function redoJournal(options: RedoOptions): Promise<RedoResult> {
       const path = `${options.journalPath}/${name}`;
       const handle = await options.fs.open(path, 'read');
       files.push(handle);
-      const file = endAtUnreadable(handle, () => unreadable.add(path));
+      const file = endAtUnreadable(withReadAhead(handle), () => unreadable.add(path));
       const run = await readRun(file);
       if (run !== undefined && run.last >= options.floor) runs.push(run);
       else remainders.push({ file, from: run?.end ?? 0 });
@@ -127,8 +127,28 @@ export async function redoJournal(options: RedoOptions): Promise<RedoResult> {
   }
 }
 
+/** Most blocks are one page, and reading each by itself took most of a recovery. */
+function withReadAhead(file: FileHandle): ReadableFile {
+  const buffer = Buffer.allocUnsafeSlow(readAheadBytes);
+  let [from, to] = [0, 0];
+  let hasBadSector = false;
+  const read = async (target: Uint8Array, position: number): Promise<number> => {
+    if (!hasBadSector && target.length < readAheadBytes && (position < from || position >= to)) {
+      const count = await file.read(buffer, position).catch(ignoreUnreadable);
+      hasBadSector = count === undefined;
+      [from, to] = [position, position + (count ?? 0)];
+    }
+    // Only a bad sector among the requested bytes may fail the read.
+    if (position < from || position >= to) return file.read(target, position);
+    return buffer.copy(target, 0, position - from, to - from);
+  };
+  return { read, size: () => file.size() };
+}
+
+const readAheadBytes = 256 * 1024;
+
 /** Wraps a file so that an unreadable sector looks like its end. */
-function endAtUnreadable(file: FileHandle, onUnreadable: () => void): ReadableFile {
+function endAtUnreadable(file: ReadableFile, onUnreadable: () => void): ReadableFile {
   const read = async (target: Uint8Array, position: number): Promise<number> => {
     const count = await file.read(target, position).catch(ignoreUnreadable);
     if (count === undefined) onUnreadable();

@@ -34,7 +34,7 @@ function block(sequence: number): Buffer {
   return Buffer.concat(encodeBlock([{ ...entry, buffers: [bytes] }], sequence, Buffer.alloc(8192)));
 }
 
-/** Redoes a journal with these file contents, and also returns the size of the largest read. */
+/** Redoes a journal with these file contents, and also counts the reads and measures the largest. */
 async function redo(...contents: readonly Buffer[]) {
   const world = new LogWorld();
   const fs = world.disk.mount(world.time.clockFor('node'));
@@ -43,9 +43,10 @@ async function redo(...contents: readonly Buffer[]) {
     const file = await world.run(fs.open(`${journalPath}/000${at}.journal`, 'create'));
     await world.run(file.write([content], 0));
   }
-  let largestRead = 0;
+  let [reads, largestRead] = [0, 0];
   world.disk.faults.add(
     ({ kind, bytes }) => {
+      if (kind === 'read') reads++;
       if (kind === 'read' && bytes > largestRead) largestRead = bytes;
       return false;
     },
@@ -61,7 +62,7 @@ async function redo(...contents: readonly Buffer[]) {
     fileCount: 0,
   };
   const result = await world.run(redoJournal({ ...target, active: new Map() }));
-  return { result, largestRead };
+  return { result, reads, largestRead };
 }
 
 function corruptBlock(sequence: number): Buffer {
@@ -102,6 +103,13 @@ describe('write-ahead journal replay', () => {
   it('does not reuse the sequence number that a partly written last block may have had', async () => {
     const { result } = await redo(Buffer.concat([block(1), block(2)]));
     expect(result).toMatchObject({ nextSequence: 4, isDamaged: false });
+  });
+
+  it('reads many small blocks at once', async () => {
+    const blocks = Array.from({ length: 200 }, (_, at) => block(at + 1));
+    const { result, reads } = await redo(Buffer.concat(blocks));
+    expect(result).toMatchObject({ nextSequence: 202, isDamaged: false });
+    expect(reads).toBeLessThan(20);
   });
 
   it('does not allocate the length claimed by a corrupt block header', async () => {
