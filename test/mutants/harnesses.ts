@@ -267,6 +267,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectTombstoneNotLost(),
     (module) => module.expectLossReported(),
     (module) => module.expectUncommittedTailDropped(),
+    (module) => module.expectEpochStartRepaired(),
   ]),
   {
     name: 'lost-logs',

@@ -239,8 +239,9 @@ export class ReplicaReceiver {
       const slot = this.#slots.get(entry.slot);
       if (slot?.stream !== entry.stream) continue;
       const { stream, leaderEpoch, baseOffset, highWatermark } = entry;
-      if (!slot.replica.log.hasCapacityFor(bytes.length)) {
-        // A rejected append would fail the log. Drop the batches and reopen the stream instead.
+      if (slot.replica.log.checkAppend(bytes.length, 'markers') === 'OVERLOADED') {
+        // The log is backlogged or is replaying its producers, and a rejected append would fail it.
+        // Drop the batches and reopen the stream instead.
         slot.replica.step({ kind: 'stream-closed', stream });
         backlogged.push(slot.replica);
         continue;

@@ -240,6 +240,11 @@ export class PartitionLog {
     return this.#metadata.damage;
   }
 
+  /** Whether damaged batches are repaired in place, as they are from feature level 2. */
+  get repairsBatches(): boolean {
+    return this.#context.store.repairsBatches();
+  }
+
   /** The total size of the segments. */
   get bytes(): number {
     return this.#files.loaded?.bytes ?? this.#metadata.bytes;
@@ -404,6 +409,7 @@ export class PartitionLog {
     invariant(producers !== undefined, 'producer state must be loaded before an append');
     const { transactions } = producers;
     const nowMs = this.#context.clock.wall();
+    const epochBefore = this.#latestEpoch;
     for (const bytes of batches) {
       const header = readBatchHeader(bytes, 0);
       invariant(
@@ -428,6 +434,10 @@ export class PartitionLog {
     }
     // The first transactional batch creates the index.
     if (producers.transactions !== transactions) this.#setProducers(producers);
+    // If the first batch of an epoch is damaged, only the saved history lets recovery keep the later
+    // ones. Setting the active flag saves it too, and `saveMetadata` itself reports a failure.
+    if (this.#latestEpoch !== epochBefore && this.isActive && this.repairsBatches)
+      this.saveMetadata().catch(() => undefined);
     this.markChanged();
     return { kind: 'accepted', logEndOffset: this.#logEndOffset };
   }

@@ -28,6 +28,13 @@ export const batchRepairMutants: readonly Mutant[] = [
     'false',
   ),
   mutant(
+    'save-epochs-late',
+    'A follower saves a new epoch only with its next checkpoint.',
+    'broker/storage/log/partition-log.ts',
+    'this.#latestEpoch !== epochBefore &&',
+    'false &&',
+  ),
+  mutant(
     'register-as-suspect',
     'The controller goes on distrusting a replica whose batches were repaired.',
     'broker/storage/log-metadata.ts',

@@ -4,6 +4,7 @@ import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
 import {
   damagerOf,
+  expectEpochStartRepaired,
   expectForeignBatchesReplaced,
   expectLossReported,
   expectNothingBroughtBack,
@@ -71,6 +72,8 @@ describe('replicas that are all damaged, at different places', () => {
     await expectRecovery(scene);
     expect(scene.world.reached.has('log-tail-truncated')).toBe(false);
   });
+
+  it('keep their logs after a crash, if the first batch of an epoch is damaged', expectEpochStartRepaired);
 
   it('repair a compacted log in place where they have the same batches', async () => {
     const scene = await withBatches({ 'cleanup.policy': 'compact' });

@@ -62,6 +62,20 @@ export async function expectScatteredDamageRepaired(
   return scene;
 }
 
+/** The followers crash with the first batch of a new epoch damaged, before any checkpoint has covered it. */
+export async function expectEpochStartRepaired(): Promise<void> {
+  const scene = await withBatches();
+  const [, leader] = scene.brokers;
+  await scene.run(scene.client.admin.electLeader({ topic: 't', partition: 0 }, { leader: leader.id }));
+  await scene.time.advance(200);
+  for (let at = 40; at < 50; at++) await scene.send('t', record(at));
+  await scene.time.advance(100);
+  for (const node of scene.brokers) node.kill();
+  for (const node of scene.brokers) damagerOf(scene, node)(node === leader ? 45 : 40, 'zero');
+  await expectRecovery(scene);
+  strictEqual(scene.world.reached.has('log-tail-truncated'), false);
+}
+
 /** A block of another topic, whose batches have the same offsets and sizes, lands at a file's start. */
 export async function expectForeignBatchesReplaced(): Promise<void> {
   const scene = await startDamageScene({ t: {}, other: {} });
