@@ -135,7 +135,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   /**
    * Opens a replica over `log`. It has no role until it is given metadata. `onUnhealthy` is called,
-   * possibly repeatedly, when the log has failed or a read has hit corruption.
+   * possibly repeatedly, when the log has failed or is outdated, or a read has hit corruption.
    */
   constructor(
     host: ReplicaHost,
@@ -453,8 +453,15 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   appendReplicated(batches: ReplicatedBatches): boolean {
     const { stream, leaderEpoch, baseOffset, watermark } = batches;
-    const run = validateBatches(batches);
+    const { role, isSuspect, metadata } = this.state;
+    const run = validateBatches(batches, isSuspect && metadata?.settings.isCompacted === true);
     if (run === undefined) return false;
+    const isCurrent =
+      role.kind === 'follower' && role.phase === 'started' && role.stream === stream;
+    if (isCurrent && !this.log.mayContinue(role.epoch, run.hidesTombstone)) {
+      this.#onUnhealthy(this);
+      return true;
+    }
     this.#replicated = run.batches;
     const { endOffset, epochs } = run;
     this.step({

@@ -119,6 +119,23 @@ export class ReplicaLog implements LogListener {
     return this.#log.damage !== undefined;
   }
 
+  get isOutdated(): boolean {
+    return this.#log.origin?.kind === 'outdated';
+  }
+
+  /**
+   * Call before appending a leader's batches. `hidesTombstone` says whether they may lack a tombstone
+   * for a record that this log got elsewhere. If it has such records, it becomes outdated.
+   */
+  mayContinue(leaderEpoch: LeaderEpoch, hidesTombstone: boolean): boolean {
+    const log = this.#log;
+    if (log.logEndOffset === log.logStartOffset) log.origin = { kind: 'copied', leaderEpoch };
+    if (log.origin?.leaderEpoch === leaderEpoch) return log.origin.kind === 'copied';
+    const isOutdated = hidesTombstone && log.repairsBatches;
+    log.origin = isOutdated ? { kind: 'outdated', leaderEpoch } : undefined;
+    return !isOutdated;
+  }
+
   /** The leader epoch history. */
   get history(): EpochHistory {
     return this.#log.epochs;

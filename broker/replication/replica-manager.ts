@@ -38,6 +38,7 @@ import { LogProvisioner } from './log-provisioner.ts';
 import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
 import { brokersDiffer, partitionMetadata, topicLogConfig } from './partition-metadata.ts';
 import { BatchRepairs, type BatchRepairsOptions } from './repair/batch-repairs.ts';
+import { isOutdated } from './repair/repair-attempt.ts';
 import {
   RepairTracker,
   type RepairVerdict,
@@ -80,7 +81,10 @@ export class ReplicaManager {
   readonly #configureRest: () => void;
   /** The tail of the serial queue of tasks that open, repair and remove logs. */
   #work: Promise<void> = Promise.resolve();
-  readonly #onUnhealthy = (driver: PartitionDriver): void => this.maintenance.markUnhealthy(driver);
+  readonly #onUnhealthy = (driver: PartitionDriver): void => {
+    this.maintenance.markUnhealthy(driver);
+    if (driver.log.isOutdated) this.#enqueue(() => this.#onOutdated(driver));
+  };
 
   constructor(options: ReplicaManagerOptions) {
     this.#options = options;
@@ -284,11 +288,22 @@ export class ReplicaManager {
     this.batchRepairs.request(log, offset(Math.min(base, damage.at)), offset(base + 1));
   }
 
+  /** Closes a follower until its records have been replaced with the leader's. */
+  async #onOutdated(driver: PartitionDriver): Promise<void> {
+    const { topicId, partition, state } = driver;
+    const isCurrent = this.find(topicId, partition) === driver && state.role.kind === 'follower';
+    if (!isCurrent || !driver.log.isOutdated) return;
+    const message =
+      'The leader has compacted records that this replica lacks. Its log is kept until a new copy is complete.';
+    this.#options.logger.warn('compacted-log-outdated', message, { topicId, partition });
+    await this.#replace(driver);
+  }
+
   /** Makes the replica suspect, and opens it again if its damage allows that. */
-  async #markDamaged(log: PartitionLog, at: Offset, isRepairable: boolean): Promise<void> {
+  async #markDamaged(log: PartitionLog, at: Offset, awaitsBatches: boolean): Promise<void> {
     // Do this first, or the end of an earlier refill could clear the new marker.
     this.#repair.forget(log);
-    await log.markDamage(at, isRepairable);
+    await log.markDamage(at, awaitsBatches);
     await this.#replace(log.key);
   }
 
@@ -296,23 +311,24 @@ export class ReplicaManager {
     // Without its last segment a log serves nothing, although only an append would stop its replica.
     const lacksEnd = unrepaired.length > 0 && !log.isClosed && (await isUnloadable(log));
     if (log.isClosed || this.#assignment(log.key) === undefined) return;
-    const { damage } = log;
+    const { damage, awaitsBatches } = log;
     const driver = this.find(log.key.topicId, log.key.partition);
     const replica = {
-      marker: damage === undefined ? 'none' : damage.isRepairable ? 'repairable' : 'lost-records',
+      isSuspended: awaitsBatches || (driver === undefined && log.origin?.kind === 'outdated'),
       hasFailed: lacksEnd || (driver !== undefined && hasFailedLog(driver) && log.isTruncating),
       isReplaceable: driver !== undefined && hasRepairSource(driver),
-    } as const;
+    };
     const next = decideNextStep(replica, unrepaired);
     if (next.kind === 'truncate') return this.#markDamaged(log, next.at, false);
-    if (next.kind === 'suspend' && next.at !== damage?.at)
+    if (next.kind === 'suspend' && (next.at !== damage?.at || !awaitsBatches))
       return this.#markDamaged(log, next.at, true);
     if (next.kind !== 'whole') return;
     driver?.log.corruptFiles.clear();
-    if (replica.marker === 'repairable') {
-      await log.clearDamage();
-      await this.#replace(log.key);
-    } else if (driver !== undefined && hasFailedLog(driver)) await this.#reopen(driver);
+    // A log that has lost its end stays suspect until it has caught up.
+    if (awaitsBatches && !damage?.isRepairable) await log.markDamage(log.logEndOffset);
+    else if (awaitsBatches) await log.clearDamage();
+    if (replica.isSuspended) await this.#replace(log.key);
+    else if (driver !== undefined && hasFailedLog(driver)) await this.#reopen(driver);
   }
 
   #whileClosed(key: TopicIdPartition, task: () => Promise<boolean>): Promise<boolean> {
@@ -408,10 +424,10 @@ export class ReplicaManager {
       if (this.find(key.topicId, key.partition) !== undefined) continue;
       const replica = repairTarget(log, assignment);
       const verdict = this.#repair.decide(replica);
-      if (log.damage?.isRepairable === true && verdict !== 'truncate') {
+      if ((log.awaitsBatches || isOutdated(log, assignment.partition)) && verdict !== 'truncate') {
         log.configure(topicLogConfig(assignment.topic));
         this.batchRepairs.retrySoon(log);
-        this.batchRepairs.request(log, log.damage.at, log.logEndOffset);
+        this.batchRepairs.request(log, log.damage?.at ?? log.logEndOffset, log.logEndOffset);
       }
       if (verdict === 'wait') continue;
       if (verdict === 'truncate') {

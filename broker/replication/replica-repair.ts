@@ -1,14 +1,15 @@
 /**
  * Truncates what cannot be trusted in a corrupt or suspect replica, so that replication refills it
  * from the leader. From feature level 2, `repair/` replaces damaged batches in place, and this is
- * left with the logs that have lost their end, or whose damaged part the leader does not have.
+ * left with the logs whose damaged part the leader does not have.
  *
  * Nothing is truncated while the replica may be needed: another replica must lead, and this one
  * must be out of the ISR. It stays suspect until it rejoins (rule 6.6). Even a corrupt replica
  * reports in elections, so that an operator can elect its intact part if all others are lost.
  *
- * A compacted log is copied again in full. It may hold a record whose newer version it lost, and
- * the leader may already have dropped the tombstone that would delete it.
+ * At level 1, a compacted log is copied again in full. It may hold a record whose newer version it
+ * lost, and the leader may already have dropped the tombstone that would delete it. From level 2
+ * it follows, and its records are replaced only if the leader's batches show that (rule B5.14).
  */
 import type { PartitionState } from '../../proto/generated/highwater/metadata/v1/records.ts';
 import { predatesUncleanElection } from '../../proto/metadata/eligibility.ts';
@@ -23,21 +24,23 @@ import type { LogDirectory } from '../storage/log-directory.ts';
 import { logName } from '../storage/log-key.ts';
 import { agreedEpoch } from './core/verified-epoch.ts';
 import type { PartitionDriver } from './partition-driver.ts';
+import { isOutdated } from './repair/repair-attempt.ts';
 
-/** `wait` keeps the replica closed: it needs a truncation that is not allowed yet. */
+/** `wait` keeps the replica closed: it needs a repair, or a truncation that is not allowed yet. */
 export type RepairVerdict = 'open' | 'wait' | 'truncate';
 
 export interface RepairTarget {
   readonly log: PartitionLog;
   readonly partition: PartitionState;
-  readonly isCompacted: boolean;
+  /** The log cannot be continued once it has lost records. */
+  readonly mustStartOver: boolean;
 }
 
 export function repairTarget(
   log: PartitionLog,
   { topic, partition }: HostedPartition,
 ): RepairTarget {
-  return { log, partition, isCompacted: topic.settings.compacts };
+  return { log, partition, mustStartOver: topic.settings.compacts && !log.repairsBatches };
 }
 
 export class ReplicaRepair {
@@ -55,14 +58,15 @@ export class ReplicaRepair {
 
   decide(replica: RepairTarget): RepairVerdict {
     const { log, partition } = replica;
-    if (log.damage?.isRepairable === true) {
+    if (log.awaitsBatches) {
       if (this.#wasElectedUncleanly(partition)) return 'truncate';
       return partition.leader === undefined ? 'open' : 'wait';
     }
+    if (isOutdated(log, partition)) return 'wait';
     if (this.#refilling.has(logName(log.key))) return 'open';
     if (log.damage === undefined && this.#keptRecords.has(logName(log.key))) return 'open';
     const isCorrupt = holdsDamage(log);
-    const hasOldRecords = replica.isCompacted && this.#isSuspect(replica) && !isEmpty(log);
+    const hasOldRecords = replica.mustStartOver && this.#isSuspect(replica) && !isEmpty(log);
     if (!isCorrupt && !hasOldRecords) return 'open';
     if (this.#isDispensable(partition)) return 'truncate';
     const isNeededForElection =
@@ -71,8 +75,8 @@ export class ReplicaRepair {
   }
 
   /** Durably removes the part of the log that cannot be trusted. */
-  async truncate({ log, partition, isCompacted }: RepairTarget): Promise<void> {
-    if (log.damage?.isRepairable === true) return acceptLoss(log, log.damage.at);
+  async truncate({ log, partition, mustStartOver }: RepairTarget): Promise<void> {
+    if (log.awaitsBatches && log.damage !== undefined) return acceptLoss(log, log.damage.at);
     // Never truncate the refill: the leader may already have proposed this replica for the ISR.
     this.#refilling.add(logName(log.key));
     const agreed = agreedEpoch(log.verifiedEpoch, log.epochs);
@@ -86,9 +90,14 @@ export class ReplicaRepair {
     const logStartOffset = await log.deleteRecords(log.logStartOffset);
     const { damage } = log;
     // Only the metadata of such a log was lost. Its records are still copies until it has caught up.
-    if (isCompacted && damage !== undefined && !holdsDamage(log) && log.verifiedEpoch === undefined)
+    if (
+      mustStartOver &&
+      damage !== undefined &&
+      !holdsDamage(log) &&
+      log.verifiedEpoch === undefined
+    )
       await truncateWithCopy(log, logStartOffset);
-    if (isCompacted || damage === undefined || damage.at <= logStartOffset) {
+    if (mustStartOver || damage === undefined || damage.at <= logStartOffset) {
       // With the old epoch, a partial refill would beat a complete log in an unclean election.
       await log.setVerifiedEpoch(undefined);
       await log.resetTo(logStartOffset);

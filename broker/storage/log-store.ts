@@ -36,6 +36,7 @@ import {
   encodeProducers,
   type LogMetadata,
 } from './log-metadata.ts';
+import type { SegmentFile } from './segment/segment-files.ts';
 
 export const logTables = [
   'log-record',
@@ -145,6 +146,19 @@ export class LogChanges {
     return this;
   }
 
+  /** Replaces the sizes that are saved for the segments in [from, to). See `LogStore.markOldCopies`. */
+  segmentSizes(
+    key: TopicIdPartition,
+    { from, to = Number.MAX_SAFE_INTEGER }: { readonly from: number; readonly to?: number },
+    segments: readonly Pick<SegmentFile, 'baseOffset' | 'bytes'>[] = [],
+  ): this {
+    const table = cleanerTable;
+    this.list.push({ table, key: encodeLogKeyAt(key, from), removeTo: encodeLogKeyAt(key, to) });
+    for (const { baseOffset, bytes } of segments)
+      this.list.push({ table, key: encodeLogKeyAt(key, baseOffset), value: encodeNumber(bytes) });
+    return this;
+  }
+
   /** Deletes everything that is saved about the log. */
   remove(key: TopicIdPartition): this {
     this.inventoryChange -= crc32c(encodeLogKey(key));
@@ -153,7 +167,7 @@ export class LogChanges {
 
   /** Deletes the rows that a log has left behind when its metadata was lost. */
   clear(key: TopicIdPartition): this {
-    this.cleanerCheckpoint(key, undefined);
+    this.cleanerCheckpoint(key, undefined).segmentSizes(key, { from: 0 });
     this.list.push({ table: metadataTable, key: encodeLogKey(key), value: undefined });
     this.markIdle(key);
     this.list.push({
@@ -244,6 +258,20 @@ export class LogStore {
   cleanerCheckpoint(key: TopicIdPartition): CleanerCheckpoint | undefined {
     const value = this.#store.get(cleanerTable, encodeLogKey(key));
     return value === undefined ? undefined : decodeCleanerCheckpoint(value);
+  }
+
+  /**
+   * Makes the files that are larger than compaction or a repair left them count as empty. Such a file
+   * is an old copy, whose batches are valid but may hold values whose tombstones are gone (rule B5.14).
+   */
+  markOldCopies(key: TopicIdPartition, files: SegmentFile[]): SegmentFile[] {
+    if (files.length === 0 || !this.repairsBatches()) return files;
+    return files.map((file) => {
+      const bytes = decodeNumber(
+        this.#store.get(cleanerTable, encodeLogKeyAt(key, file.baseOffset)),
+      );
+      return file.bytes > (bytes ?? Infinity) ? { ...file, bytes: 0, isOldCopy: true } : file;
+    });
   }
 
   /** Discards a checkpoint above the truncation point `end`, since new records there are dirty. */

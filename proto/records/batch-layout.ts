@@ -63,6 +63,8 @@ export const attributeBits = {
   transactional: 1 << 4,
   control: 1 << 5,
   deleteHorizon: 1 << 6,
+  /** Compaction has dropped a tombstone from the batch. Not one of Kafka's, whose clients ignore it. */
+  hadTombstones: 1 << 14,
 } as const;
 
 /** The size of a record with a null key, a null value and no headers. */

@@ -19,6 +19,8 @@ export interface EmptySpan {
   readonly maxTimestamp: number;
   /** Whether compaction removed a transaction marker from the span. */
   readonly hadMarkers?: boolean;
+  /** Whether compaction dropped a tombstone from the span. */
+  readonly hadTombstones?: boolean;
 }
 
 /** The delete horizon bit has no other meaning in an empty batch, and clients ignore it there. */
@@ -29,7 +31,13 @@ const hadMarkersAttributes = attributeBits.deleteHorizon;
  * earlier batch is transactional any more.
  */
 export function replacesMarkers(header: Pick<BatchHeader, 'attributes' | 'recordCount'>): boolean {
-  return header.recordCount === 0 && header.attributes === hadMarkersAttributes;
+  const attributes = header.attributes & ~attributeBits.hadTombstones;
+  return header.recordCount === 0 && attributes === hadMarkersAttributes;
+}
+
+/** Whether compaction has dropped a tombstone from this batch, which may still have other records. */
+export function hasDroppedTombstones({ attributes }: Pick<BatchHeader, 'attributes'>): boolean {
+  return (attributes & attributeBits.hadTombstones) !== 0;
 }
 
 /** A batch without records and without a producer. */
@@ -39,7 +47,10 @@ export function emptyBatch(span: EmptySpan): Buffer {
   bytes.writeInt32BE(batchHeaderBytes - batchPrefixBytes, layout.batchLength);
   bytes.writeInt32BE(span.leaderEpoch, layout.leaderEpoch);
   bytes[layout.magic] = batchMagic;
-  if (span.hadMarkers === true) bytes.writeUInt16BE(hadMarkersAttributes, layout.attributes);
+  const attributes =
+    (span.hadMarkers === true ? hadMarkersAttributes : 0) |
+    (span.hadTombstones === true ? attributeBits.hadTombstones : 0);
+  bytes.writeUInt16BE(attributes, layout.attributes);
   bytes.writeInt32BE(span.lastOffset - span.baseOffset, layout.lastOffsetDelta);
   writeInt64(bytes, span.maxTimestamp, layout.baseTimestamp);
   writeInt64(bytes, span.maxTimestamp, layout.maxTimestamp);

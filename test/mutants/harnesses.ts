@@ -268,6 +268,11 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectLossReported(),
     (module) => module.expectUncommittedTailDropped(),
     (module) => module.expectEpochStartRepaired(),
+    (module) => module.expectRollbackRevivesNothing(),
+    (module) => module.expectOldSegmentReplaced('stopped'),
+    (module) => module.expectLastCopyKept('end'),
+    (module) => module.expectLastCopyKept('journal', { 'cleanup.policy': 'compact' }),
+    (module) => module.expectEndFoundPastForeignBatches(),
   ]),
   {
     name: 'lost-logs',

@@ -30,7 +30,10 @@ interface Dependencies {
 /** An empty batch can skip 2^31 offsets, so a client could otherwise use up all that can be stored. */
 const maxRestoredOffset = 2 ** 52;
 const allowedAttributes =
-  attributeBits.codec | attributeBits.logAppendTime | attributeBits.deleteHorizon;
+  attributeBits.codec |
+  attributeBits.logAppendTime |
+  attributeBits.deleteHorizon |
+  attributeBits.hadTombstones;
 
 /**
  * Resolves once the batches are committed. Batches below the log end are skipped, which makes a

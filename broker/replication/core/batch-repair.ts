@@ -14,7 +14,11 @@ import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
-import { emptyBatch, replacesMarkers } from '../../../proto/records/empty-batch.ts';
+import {
+  emptyBatch,
+  hasDroppedTombstones,
+  replacesMarkers,
+} from '../../../proto/records/empty-batch.ts';
 import type { DamagedRange } from '../../storage/core/damaged-ranges.ts';
 import { type EpochHistory, epochAt } from '../../storage/core/epoch-history.ts';
 
@@ -92,6 +96,16 @@ export function hasAllRecords({ recordCount, lastOffsetDelta }: BatchHeader): bo
 }
 
 /**
+ * Whether a follower's older records may include a value whose tombstone was in this batch of its
+ * leader's (rule B5.14). Tombstones are dropped only once every replica has them, so such a follower
+ * has lost records, whether or not it knows. A suspect one may have lost them long ago, when batches
+ * did not yet say that they had tombstones.
+ */
+export function mayHideTombstone(header: BatchHeader, isSuspect: boolean): boolean {
+  return hasDroppedTombstones(header) || (isSuspect && !hasAllRecords(header));
+}
+
+/**
  * Returns the bytes with which a copy continues a new segment that so far ends at `from`, and that
  * must end at `to`. Undefined if a batch with records crosses either offset.
  */
@@ -105,11 +119,13 @@ export function trimCopy(copy: Copy, from: Offset, to: Offset): Buffer[] | undef
     const span = {
       baseOffset: Math.max(baseOffset, from),
       lastOffset: Math.min(lastOffset, to - 1),
+      hadMarkers: replacesMarkers(header),
+      hadTombstones: hasDroppedTombstones(header),
     };
     if (span.baseOffset === baseOffset && span.lastOffset === lastOffset)
       parts.push(copy.bytes.subarray(at, at + byteLength));
     else if (header.recordCount > 0) return undefined;
-    else parts.push(emptyBatch({ ...header, ...span, hadMarkers: replacesMarkers(header) }));
+    else parts.push(emptyBatch({ ...header, ...span }));
   }
   return parts;
 }
@@ -153,8 +169,8 @@ export interface UnrepairedRange extends DamagedRange {
 }
 
 export interface DamagedReplica {
-  /** The kind of the log's damage marker. */
-  readonly marker: 'none' | 'repairable' | 'lost-records';
+  /** The replica takes no role until its log is repaired. */
+  readonly isSuspended: boolean;
   /** The log cannot be appended to. */
   readonly hasFailed: boolean;
   /** Another replica can take over if this one becomes suspect. */
@@ -181,9 +197,8 @@ export function decideNextStep(
   ranges: readonly UnrepairedRange[],
 ): NextStep {
   if (ranges.length === 0) return { kind: 'whole' };
-  const isOutOfService = replica.marker === 'repairable' || replica.hasFailed;
+  const isOutOfService = replica.isSuspended || replica.hasFailed;
   const range = ranges.find(({ obstacle }) => isOutOfService || obstacle === 'uncommitted');
   if (range === undefined || (!isOutOfService && !replica.isReplaceable)) return { kind: 'keep' };
-  const isUseless = range.obstacle === 'not-on-leader' || replica.marker === 'lost-records';
-  return { kind: isUseless ? 'truncate' : 'suspend', at: range.from };
+  return { kind: range.obstacle === 'not-on-leader' ? 'truncate' : 'suspend', at: range.from };
 }

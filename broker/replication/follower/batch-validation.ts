@@ -5,6 +5,7 @@ import { viewOf } from '../../../proto/records/byte-view.ts';
 import { decodeMarker, isControl } from '../../../proto/records/control-batch.ts';
 import { replacesMarkers, sliceEmptyBatch } from '../../../proto/records/empty-batch.ts';
 import type { EpochHistory, EpochStart } from '../../storage/core/epoch-history.ts';
+import { mayHideTombstone } from '../core/batch-repair.ts';
 import type { ReplicatedBatches } from '../replica.ts';
 
 export interface ValidatedBatches {
@@ -14,10 +15,14 @@ export interface ValidatedBatches {
   readonly batches: readonly Buffer[];
   /** Whether any batch stands in for compacted transaction markers. */
   readonly hadMarkers: boolean;
+  readonly hidesTombstone: boolean;
 }
 
 /** Splits and validates the batches. Returns undefined if any of them is invalid. */
-export function validateBatches(batches: ReplicatedBatches): ValidatedBatches | undefined {
+export function validateBatches(
+  batches: ReplicatedBatches,
+  isSuspect = false,
+): ValidatedBatches | undefined {
   const { bytes } = batches;
   const epochs: EpochStart[] = [];
   const views: Buffer[] = [];
@@ -25,11 +30,13 @@ export function validateBatches(batches: ReplicatedBatches): ValidatedBatches | 
   let epoch = -1;
   let at = 0;
   let hadMarkers = false;
+  let hidesTombstone = false;
   while (at < bytes.length) {
     const batch = nextBatch(bytes, at);
     if (batch.kind !== 'batch') return undefined;
     if (isControl(batch) && decodeMarker(bytes, batch) === undefined) return undefined;
     hadMarkers ||= replacesMarkers(batch);
+    hidesTombstone ||= mayHideTombstone(batch, isSuspect);
     // Offsets are contiguous even in a compacted log, where empty batches fill the gaps.
     const isFirst = at === 0;
     const continues = isFirst
@@ -50,5 +57,5 @@ export function validateBatches(batches: ReplicatedBatches): ValidatedBatches | 
     end = (batch.lastOffset + 1) as Offset;
     at += batch.byteLength;
   }
-  return { endOffset: end, epochs, batches: views, hadMarkers };
+  return { endOffset: end, epochs, batches: views, hadMarkers, hidesTombstone };
 }

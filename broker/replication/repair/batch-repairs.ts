@@ -8,7 +8,7 @@ import type {
   CopyBatchesRequest,
   CopyBatchesResponse,
 } from '../../../proto/generated/highwater/peer/v1/repair.ts';
-import { isServing } from '../../../proto/metadata/eligibility.ts';
+import { isServing, predatesUncleanElection } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId, TopicIdPartition } from '../../../proto/model/ids.ts';
@@ -22,6 +22,7 @@ import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { PartitionLog } from '../../storage/log/partition-log.ts';
 import type { LogDirectory } from '../../storage/log-directory.ts';
 import type { Obstacle, UnrepairedRange } from '../core/batch-repair.ts';
+import { agreedEpoch } from '../core/verified-epoch.ts';
 import type { RemoteTier } from '../remote-tier.ts';
 import { isCompacted, maxCopyBytes, RepairAttempt, type RepairPeers } from './repair-attempt.ts';
 
@@ -126,8 +127,8 @@ export class BatchRepairs {
   async serve(request: CopyBatchesRequest): Promise<CopyBatchesResponse> {
     const log = this.#host.image() && this.#options.logs.get(request);
     if (log === undefined) return noCopy;
-    const { highWatermark, rewrites, damage } = log;
-    const version = damage === undefined ? `${this.#options.brokerEpoch}/${rewrites}` : '';
+    const { highWatermark, rewrites } = log;
+    const version = this.#mayReplaceOthers(log) ? `${this.#options.brokerEpoch}/${rewrites}` : '';
     const response = { ...noCopy, highWatermark, isCompacted: isCompacted(log), version };
     const isInLog = request.offset >= log.logStartOffset && request.offset < log.logEndOffset;
     if (!isInLog || epochAt(log.epochs, request.offset) !== request.leaderEpoch)
@@ -137,6 +138,13 @@ export class BatchRepairs {
     return typeof intact === 'object'
       ? { ...response, status: 'intact', batches: intact }
       : { ...response, status: 'damaged', nextIntactOffset: intact };
+  }
+
+  /** A log from before an unclean election may have compacted a record whose successor was lost. */
+  #mayReplaceOthers({ key, awaitsBatches, verifiedEpoch, epochs }: PartitionLog): boolean {
+    const partition = this.#host.image()?.topics.get(key.topicId)?.partitions.get(key.partition);
+    if (partition === undefined || awaitsBatches) return false;
+    return !predatesUncleanElection(agreedEpoch(verifiedEpoch, epochs), partition.uncleanEpoch);
   }
 
   async #readIntact(
@@ -206,12 +214,12 @@ export class BatchRepairs {
     return {
       nodes: remote === undefined ? others : [...others, bucket],
       leader: partition.leader,
+      leaderEpoch: partition.leaderEpoch,
       copy: (node, request) =>
         (node === bucket && remote !== undefined
           ? copyUploaded(remote, request)
           : this.#options.copyBatches(node, { ...log.key, ...request })
         ).catch(() => undefined),
-      isTrusted: (node) => partition.isr.includes(node) || partition.elr.includes(node),
       whileClosed: (task) => this.#host.whileClosed(log, task),
       onRepaired: (repair) => {
         this.repairedBatches += repair.batches;
@@ -265,7 +273,7 @@ const obstacleMessages: Readonly<Record<Obstacle, string>> = {
   'not-on-leader': 'the leader does not have them, so this replica will discard them.',
   uncommitted: 'no other replica has supplied them, and they may never have been committed.',
   unusable:
-    'the other copies differ, and no in-sync replica has supplied a replacement for the whole part.',
+    'the other copies differ, and no replica has supplied a replacement for the whole part.',
   unreachable: 'a replica that may have them does not respond. Bring its broker back.',
   lost: 'no replica has an intact copy. Reading them fails; the other records are still served. See docs/operations/damaged-storage.md.',
 };

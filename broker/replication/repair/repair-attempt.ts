@@ -10,7 +10,7 @@ import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { DamagedRange, ExpectedSegment } from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { LogRepair } from '../../storage/log/log-repair.ts';
-import type { PartitionLog } from '../../storage/log/partition-log.ts';
+import type { LogOrigin, PartitionLog } from '../../storage/log/partition-log.ts';
 import {
   type Copy,
   findObstacle,
@@ -27,13 +27,12 @@ export interface RepairPeers {
   /** Those most likely to respond come first. */
   readonly nodes: readonly NodeId[];
   readonly leader: NodeId | undefined;
+  readonly leaderEpoch: LeaderEpoch;
   /** Resolves to undefined if the replica does not respond. */
   copy(
     node: NodeId,
     request: { offset: Offset; leaderEpoch: LeaderEpoch; maxBytes: number },
   ): Promise<CopyBatchesResponse | undefined>;
-  /** Whether the replica is known to hold the committed history. */
-  isTrusted(node: NodeId): boolean;
   /** Runs `task` while the local replica is closed. */
   whileClosed(task: () => Promise<boolean>): Promise<boolean>;
   onRepaired(repair: FinishedRepair): void;
@@ -76,9 +75,11 @@ export class RepairAttempt {
   /**
    * Repairs the segments that overlap `suspected` and the active one, without which the log cannot be
    * loaded, and returns the ranges that remain, oldest first.
-   * After `changed`, only another attempt can tell what remains.
+   * After `changed`, only another attempt can tell what remains. Undefined means that it must wait.
    */
-  async run(suspected: readonly Span[]): Promise<UnrepairedRange[] | 'changed'> {
+  async run(suspected: readonly Span[]): Promise<UnrepairedRange[] | 'changed' | undefined> {
+    const { leader } = this.#peers;
+    if (leader !== undefined && isOutdated(this.#log, this.#peers)) return this.#recopy(leader);
     const unrepaired: UnrepairedRange[] = [];
     const wasCompacted = this.#isCompacted;
     // Newest first, because a damaged range hides whether compaction has dropped records there.
@@ -103,6 +104,19 @@ export class RepairAttempt {
     return this.#hasChangedFiles || !isCurrent ? 'changed' : unrepaired;
   }
 
+  /** Replaces all records with the leader's. Until then the log can supply those that the leader lacks. */
+  async #recopy(leader: NodeId): Promise<UnrepairedRange[] | 'changed' | undefined> {
+    this.#isCompacted = true;
+    const segments = this.#files.segments.filter((each) => each.baseOffset < each.endOffset);
+    const replies = new Map<NodeId, CopyReply>();
+    if (await this.#replaceFrom(leader, segments, replies)) return 'changed';
+    const [segment] = segments;
+    if (segment === undefined || replies.get(leader)?.status !== 'absent') return undefined;
+    const { logStartOffset: from, logEndOffset: to } = this.#log;
+    const all = { segment, from, to, position: 0, endPosition: undefined, neighbours: [] };
+    return [{ ...all, obstacle: 'not-on-leader' }];
+  }
+
   async #survey(suspected: readonly Span[]): Promise<DamagedRange[]> {
     const ranges: DamagedRange[] = [];
     let completeFrom = this.#log.cleanedTo;
@@ -122,15 +136,14 @@ export class RepairAttempt {
   }
 
   /**
-   * Whether the leader lacks what follows the range. Recovery can take misplaced batches for the rest
-   * of the log, and no copy would ever fit before those.
+   * Whether the leader lacks the end of the range's segment, so that no replacement can succeed. That
+   * end may be uncommitted, or be misplaced batches that recovery took for the rest of the log.
    */
-  async #leadsNowhere({ to, obstacle }: UnrepairedRange): Promise<boolean> {
+  async #leadsNowhere({ segment, obstacle }: UnrepairedRange): Promise<boolean> {
     const { leader, nodes } = this.#peers;
     const source = nodes.find((node) => node === leader);
-    if (source === undefined || obstacle !== 'unusable' || !this.#log.damage?.isRepairable)
-      return false;
-    const from = offset(Math.min(to, this.#log.logEndOffset - 1));
+    if (source === undefined || obstacle !== 'unusable' || !this.#log.awaitsBatches) return false;
+    const from = offset(Math.max(0, segment.endOffset - 1));
     const replies = new Map<NodeId, CopyReply>();
     await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
     return replies.get(source)?.status === 'absent';
@@ -142,7 +155,7 @@ export class RepairAttempt {
     if (range.segment.endOffset <= this.#log.logStartOffset && !range.segment.isActive)
       return { ...range, obstacle: 'not-on-leader' };
     // No replica need have the offsets below the log start, so a splice cannot rely on them.
-    if (range.from === range.to || range.from < this.#log.logStartOffset)
+    if (range.from === range.to || range.from < this.#log.logStartOffset || range.segment.isOldCopy)
       return { ...range, obstacle: 'unusable' };
     while (range.from < range.to) {
       const replies = new Map<NodeId, CopyReply>();
@@ -225,18 +238,28 @@ export class RepairAttempt {
           ({ baseOffset, endOffset }) => baseOffset < Math.min(end, endOffset),
         )
       : [damaged];
-    const [first = damaged, last = damaged] = [segments[0], segments.at(-1)];
-    const span = { from: first.baseOffset, to: last.endOffset };
     for (const source of this.#peers.nodes) {
-      if (this.#isCompacted && !this.#peers.isTrusted(source)) continue;
-      const from = offset(Math.max(span.from, this.#log.logStartOffset));
-      const head = await this.#fetch(source, { ...span, from }, maxCopyBytes);
-      if (head === undefined || (head.isCompacted && !this.#isCompacted)) continue;
-      this.#hasChangedFiles = await (last.isActive
-        ? this.#files.seal()
-        : this.#copyAll(source, span, head));
+      this.#hasChangedFiles = await this.#replaceFrom(
+        source,
+        segments.length > 0 ? segments : [damaged],
+      );
       if (this.#hasChangedFiles) return;
     }
+  }
+
+  async #replaceFrom(
+    source: NodeId,
+    segments: readonly ExpectedSegment[],
+    replies?: Map<NodeId, CopyReply>,
+  ): Promise<boolean> {
+    const [first, last] = [segments[0], segments.at(-1)];
+    if (first === undefined || last === undefined) return false;
+    const span = { from: first.baseOffset, to: last.endOffset };
+    const from = offset(Math.max(span.from, this.#log.logStartOffset));
+    const head = await this.#fetch(source, { ...span, from }, maxCopyBytes, replies);
+    if (head === undefined || (this.#isCompacted ? head.version === '' : head.isCompacted))
+      return false;
+    return last.isActive ? this.#files.seal() : this.#copyAll(source, span, head);
   }
 
   async #copyAll(source: NodeId, { from: base, to }: Span, head: ReceivedCopy): Promise<boolean> {
@@ -249,19 +272,24 @@ export class RepairAttempt {
       const copy =
         batches === 0 ? head : await this.#fetch(source, { from: end, to }, maxCopyBytes);
       // A pass in between could drop the tombstone of a value that has already been copied.
-      const isSameLog = copy?.version === head.version && head.version !== '';
-      if (copy === undefined || (this.#isCompacted && !isSameLog)) return undefined;
+      if (copy === undefined || (this.#isCompacted && copy.version !== head.version))
+        return undefined;
       const parts = trimCopy(copy, end, to);
       [end, batches] = [copy.to, batches + copy.headers.length];
       hasTransactions ||= copy.headers.some(isTransactional);
       return parts;
     };
+    const { leader, leaderEpoch } = this.#peers;
+    const origin = (): LogOrigin | undefined =>
+      source === leader && to === this.#log.logEndOffset
+        ? { kind: 'copied', leaderEpoch }
+        : undefined;
     const isReplaced = await this.#files.replace(
       { baseOffset: from, endOffset: to },
       next,
       (swap) =>
         this.#isCompacted
-          ? this.#peers.whileClosed(() => swap({ hasTransactions }))
+          ? this.#peers.whileClosed(() => swap({ hasTransactions, origin: origin() }))
           : swap(undefined),
     );
     if (isReplaced) this.#peers.onRepaired({ method: 'replacement', source, from, to, batches });
@@ -289,6 +317,15 @@ export class RepairAttempt {
 /** Whether the log may differ from other replicas of the same history. */
 export function isCompacted(log: PartitionLog): boolean {
   return log.config.compaction !== undefined || log.cleanedTo > 0;
+}
+
+/** Whether the log's records must be replaced before it can follow the current leader. */
+export function isOutdated(
+  { origin, logStartOffset, logEndOffset }: PartitionLog,
+  { leaderEpoch }: { readonly leaderEpoch: LeaderEpoch },
+): boolean {
+  const isMarked = origin?.kind === 'outdated' && origin.leaderEpoch === leaderEpoch;
+  return isMarked && logStartOffset < logEndOffset;
 }
 
 function ignoreBadSector(error: unknown): false {

@@ -6,6 +6,7 @@
  * - The output spans exactly the input's offsets, in order and without gaps.
  * - A batch that producer state remembers keeps its header, so replay is unaffected (rule B6.4).
  * - A merged empty batch never spans more than one leader epoch.
+ * - A batch that lost a tombstone says so, and ends at an offset that every replica had reached.
  * - A batch that cannot be decoded or rewritten is "stuck" and passes through unchanged. No later
  *   tombstone is dropped in this pass, since that batch may hold an older record of its key.
  * - No output batch is transactional data: aborted batches are emptied, and committed ones become
@@ -20,7 +21,12 @@ import {
 } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import { isControl, isTransactional } from '../../../proto/records/control-batch.ts';
-import { type EmptySpan, emptyBatch, replacesMarkers } from '../../../proto/records/empty-batch.ts';
+import {
+  type EmptySpan,
+  emptyBatch,
+  hasDroppedTombstones,
+  replacesMarkers,
+} from '../../../proto/records/empty-batch.ts';
 import type { RecordSpan } from '../../../proto/records/record-cursor.ts';
 import { type RetainCriteria, shouldRetainRecord } from '../core/compaction-policy.ts';
 import type { OffsetMap } from '../core/offset-map.ts';
@@ -43,6 +49,8 @@ export interface CompactionPass {
    */
   readonly dropTombstonesBelow: number;
   readonly deleteRetentionMs: number;
+  /** Whether batches record that their tombstones were dropped, as they do from feature level 2. */
+  readonly marksDroppedTombstones?: boolean;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
   /** The aborted transactions in the segments of the pass. */
@@ -145,7 +153,8 @@ export class BatchFilter {
   }
 
   *#takeRecords(batch: InputBatch, span: RecordSpan): Pausable<void> {
-    const { header, chunk } = batch;
+    const { chunk } = batch;
+    let { header } = batch;
     const { map, mapEnd, nowMs, dropTombstonesBelow, stuckAt } = this.#pass;
     const horizonMs = readDeleteHorizon(header);
     const mayDropTombstones = header.lastOffset < dropTombstonesBelow && stuckAt < 0;
@@ -157,9 +166,11 @@ export class BatchFilter {
       criteria,
     );
     this.#dropped += header.recordCount - selection.count;
+    if (selection.dropsTombstones && mayDropTombstones && this.#pass.marksDroppedTombstones)
+      header = { ...header, attributes: header.attributes | attributeBits.hadTombstones };
     if (selection.count === 0) {
       this.#hasChanged = true;
-      this.#takeEmpty(batch, undefined);
+      this.#takeEmpty({ header, chunk }, undefined);
       return;
     }
     const maySetHorizon = header.lastOffset < mapEnd && stuckAt < 0;
@@ -201,15 +212,18 @@ export class BatchFilter {
       return;
     }
     const hadMarkers = isControl(header) || replacesMarkers(header);
+    const hadTombstones = hasDroppedTombstones(header);
     const run = this.#emptyRun;
     const fits =
       run !== undefined &&
+      (hadTombstones || run.span.hadTombstones !== true) &&
       run.span.leaderEpoch === header.leaderEpoch &&
       header.lastOffset - run.span.baseOffset <= maxOffsetDelta;
     if (fits) {
       run.batches++;
       run.span.lastOffset = header.lastOffset;
       run.span.hadMarkers ||= hadMarkers;
+      run.span.hadTombstones = hadTombstones;
       run.span.maxTimestamp = Math.max(run.span.maxTimestamp, header.maxTimestamp);
       return;
     }
@@ -218,7 +232,7 @@ export class BatchFilter {
     // If the header names a producer that no longer needs it, rebuild it without the producer.
     const first =
       header.producerId < 0 && original !== undefined ? Buffer.from(original) : undefined;
-    const span = { baseOffset, lastOffset, leaderEpoch, maxTimestamp, hadMarkers };
+    const span = { baseOffset, lastOffset, leaderEpoch, maxTimestamp, hadMarkers, hadTombstones };
     this.#emptyRun = { span, first, batches: 1 };
   }
 
@@ -250,6 +264,7 @@ interface RecordSelection {
   readonly count: number;
   /** Whether any retained record is a tombstone. */
   readonly hasTombstones: boolean;
+  readonly dropsTombstones: boolean;
 }
 
 function* selectRecords(
@@ -261,6 +276,7 @@ function* selectRecords(
   const retained = new Uint8Array(header.recordCount);
   let count = 0;
   let hasTombstones = false;
+  let dropsTombstones = false;
   for (let index = 0; records.next(); index++) {
     if (mayPauseAt(index)) yield;
     const key = records.key();
@@ -270,12 +286,13 @@ function* selectRecords(
       { offset, newest, isTombstone: records.isTombstone },
       criteria,
     );
+    dropsTombstones ||= !isKept && records.isTombstone;
     if (!isKept) continue;
     retained[index] = 1;
     count++;
     hasTombstones ||= records.isTombstone;
   }
-  return { retained, count, hasTombstones };
+  return { retained, count, hasTombstones, dropsTombstones };
 }
 
 function batchBytes({ header, chunk }: InputBatch): Buffer {

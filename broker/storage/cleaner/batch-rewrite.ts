@@ -34,7 +34,7 @@ export function readDeleteHorizon(header: BatchHeader): number | undefined {
 export function stripRecords(chunk: Buffer, header: BatchHeader): Buffer {
   const bytes = Buffer.from(chunk.subarray(header.at, header.at + batchHeaderBytes));
   bytes.writeInt32BE(batchHeaderBytes - batchPrefixBytes, layout.batchLength);
-  bytes.writeInt16BE(0, layout.attributes);
+  bytes.writeInt16BE(header.attributes & attributeBits.hadTombstones, layout.attributes);
   bytes.writeInt32BE(0, layout.recordCount);
   return withCrc(bytes);
 }

@@ -143,11 +143,18 @@ class ProgressTracker {
   }
 
   /** Records a finished pass. Must run inside an operation of the log. */
-  async advance(log: PartitionLog, before: Progress, after: Progress): Promise<void> {
+  async advance(
+    log: PartitionLog,
+    before: Progress,
+    after: Progress,
+    clean: readonly SealedSegment[],
+  ): Promise<void> {
     if (before.stuckAt < 0 && after.stuckAt < log.logStartOffset) {
       // A segment that was already clean may come from a swap that a crashed process never synced.
       await this.#context.fs.syncDirectory(log.folder);
       const changes = new LogChanges().cleanerCheckpoint(log.key, after);
+      if (log.repairsBatches)
+        changes.segmentSizes(log.key, { from: 0, to: after.cleanedTo }, clean);
       await log.saveMetadata(log.transactions.removeAbortsBelow(changes, after.cleanedTo));
       return;
     }
@@ -233,6 +240,7 @@ class Compaction {
       nowMs: this.#context.expiryTime(),
       dropTombstonesBelow: mayDropTombstones ? (checkpoint?.cleanedTo ?? 0) : 0,
       deleteRetentionMs: compaction.deleteRetentionMs,
+      marksDroppedTombstones: log.repairsBatches,
       remembered: await this.#findRememberedBatches(segments, plan.end),
       aborted,
       stuckAt: -1,
@@ -339,11 +347,10 @@ class Compaction {
       const segments = await log.segments();
       const last = segments.floor(pass.mapEnd - 1);
       if (last?.kind !== 'sealed' || last.endOffset !== covered.at(-1)?.endOffset) return 'changed';
-      const cleanBytes = sumBytes(
-        segments.sealed().filter(({ endOffset }) => endOffset <= pass.mapEnd),
-      );
+      const clean = segments.sealed().filter(({ endOffset }) => endOffset <= pass.mapEnd);
+      const cleanBytes = sumBytes(clean);
       const after = { cleanedTo: pass.mapEnd, cleanBytes, nextHorizonMs, stuckAt: pass.stuckAt };
-      await this.#progress.advance(log, before, after);
+      await this.#progress.advance(log, before, after, clean);
       return pass.mapEnd < plan.end ? 'partial' : 'done';
     });
   }
@@ -362,6 +369,11 @@ class Compaction {
     const isSwapped = await log.runOperation(async () => {
       // A user who has just turned compaction off expects to keep the remaining records.
       if (this.#isStale || log.config.compaction === undefined) return false;
+      // A file that grows, as one does by a merge, must not be taken for an old copy.
+      if (log.repairsBatches && bytes > (old[0]?.bytes ?? 0))
+        await log.saveMetadata(
+          new LogChanges().segmentSizes(log.key, { from: baseOffset, to: baseOffset + 1 }),
+        );
       return log.swapSegments(old, compacted, () =>
         swapIn({ fs, handles, folder }, file, old.length),
       );

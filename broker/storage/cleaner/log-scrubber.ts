@@ -97,8 +97,9 @@ export class LogScrubber {
     return { bytes, damage: last };
   }
 
-  #listFiles(log: PartitionLog): Promise<SegmentFile[]> {
-    return listSegmentFiles(this.#context.fs, log.folder);
+  async #listFiles({ key, folder }: PartitionLog): Promise<SegmentFile[]> {
+    const { fs, store } = this.#context;
+    return store.markOldCopies(key, await listSegmentFiles(fs, folder));
   }
 
   async #checkFile(
@@ -108,6 +109,8 @@ export class LogScrubber {
   ): Promise<Corruption | undefined> {
     const { handles, clock } = this.#context;
     const { path, endOffset } = file;
+    if (file.isOldCopy)
+      return { at: file.baseOffset, path, position: 0, reason: 'old copy of a compacted segment' };
     let epochMismatch: Corruption | undefined;
     const options = { handles, clock, throttle };
     const end = await scanThrottled(file, options, ({ header, position }) => {

@@ -28,6 +28,8 @@ export interface ExpectedSegment {
   /** The flushed size of the active segment. For any other, only the size that its file has now. */
   readonly bytes: number;
   readonly isActive: boolean;
+  /** The file is from before a compaction, so none of it can be kept. */
+  readonly isOldCopy?: boolean;
 }
 
 /** Offsets that have no intact batch, and the bytes that they take up. Ends are exclusive. */

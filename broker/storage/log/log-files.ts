@@ -181,7 +181,11 @@ export class LogFiles {
     const removeTo = store.removableTo(key, logStartOffset, highWatermark);
     const files = await trimFiles(context, { removeTo, end: checkpointEnd }, listed);
     try {
-      this.#segments = await SegmentSet.load(context, files, checkpointEnd);
+      this.#segments = await SegmentSet.load(
+        context,
+        store.markOldCopies(key, files),
+        checkpointEnd,
+      );
     } catch (error) {
       // Set the active flag so that the next startup recovers this log.
       if (HighwaterError.from(error).code === 'CORRUPT_LOG')

@@ -2,10 +2,11 @@
  * The file operations with which a log's damaged batches are found, read around and repaired.
  *
  * A crash at any step leaves no less intact data than before (rule B5.13). A splice overwrites only
- * damaged bytes, and a replacement is flushed to a file of its own before it is swapped in.
+ * damaged bytes, and a replacement is flushed to files of its own before it is swapped in.
  */
-import type { Offset } from '../../../proto/model/offset.ts';
+import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
+import { layout } from '../../../proto/records/batch-layout.ts';
 import { type FileHandle, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
 import {
   type BatchRun,
@@ -15,6 +16,7 @@ import {
   intactRuns,
 } from '../core/damaged-ranges.ts';
 import type { LogContext } from '../log-context.ts';
+import { LogChanges } from '../log-store.ts';
 import {
   listSegmentFiles,
   type SwapFile,
@@ -23,9 +25,14 @@ import {
 } from '../segment/segment-files.ts';
 import { checkEpoch, readFully } from '../segment/segment-scan.ts';
 import { type FoundBatch, findRuns, zeroIfUnreadable } from '../segment/segment-survey.ts';
-import { swapIn } from '../segment/segment-swap.ts';
+import { removeCopies, swapInCopies } from '../segment/segment-swap.ts';
 import { ignoreDamagedLog } from './log-files.ts';
 import type { FileChange, PartitionLog } from './partition-log.ts';
+
+interface NewSegment {
+  readonly baseOffset: Offset;
+  bytes: number;
+}
 
 /** One view of a log's files. Its changes are refused once the log has been truncated or compacted. */
 export class LogRepair {
@@ -137,30 +144,60 @@ export class LogRepair {
     next: () => Promise<readonly Buffer[] | undefined>,
     install: (swap: (copied: FileChange['copied']) => Promise<boolean>) => Promise<boolean>,
   ): Promise<boolean> {
-    const { fs, handles, space, onFatal } = this.#context;
-    const { folder } = this.log;
-    const file: SwapFile = { ...span, kind: 'copied' };
-    const path = `${folder}/${swapFileName(file)}`;
-    const apply = (): Promise<void> =>
-      swapIn({ fs, handles, folder }, file, Infinity).catch((error: unknown) => {
+    const { fs, handles, onFatal } = this.#context;
+    const { log } = this;
+    const folder = { fs, handles, folder: log.folder };
+    const segments: NewSegment[] = [];
+    const replaced = { from: span.baseOffset, to: span.endOffset };
+    const apply = async (): Promise<void> => {
+      // After a crash, the saved sizes would make new segments look old. Without them, nothing
+      // would show an old copy for what it is.
+      for (const { path, baseOffset, isOldCopy } of this.segments)
+        if (isOldCopy && replaced.from <= baseOffset && baseOffset < replaced.to)
+          await this.#changeFile(path, (file) => file.truncate(0));
+      await log.saveMetadata(new LogChanges().segmentSizes(log.key, replaced));
+      await swapInCopies(folder, span).catch((error: unknown) => {
         onFatal(error);
         throw error;
       });
+      await log.saveMetadata(new LogChanges().segmentSizes(log.key, replaced, segments));
+    };
     try {
-      await this.#write(path, (output) => output.truncate(0));
-      for (let position = 0; ; ) {
-        const parts = await next();
-        if (parts === undefined || !this.isCurrent) return false;
-        if (parts.length === 0) break;
-        const bytes = Buffer.concat(parts);
-        if (!space.hasSpace(bytes.length)) throw noSpace(path);
-        space.use(bytes.length);
-        await this.#write(path, (output) => writeAll(output, [bytes], position));
-        position += bytes.length;
+      await removeCopies(folder);
+      for (let batches = await next(); batches?.length !== 0; batches = await next()) {
+        if (batches === undefined || !this.isCurrent) return false;
+        await this.#appendCopies(segments, batches, span.endOffset);
       }
-      return await install((copied) => this.#change(span, apply, copied));
+      return segments.length > 0 && (await install((copied) => this.#change(span, apply, copied)));
     } finally {
-      await fs.remove(path).catch(() => undefined);
+      await removeCopies(folder).catch(() => undefined);
+    }
+  }
+
+  /** Durably adds batches to a replacement, and starts a new segment whenever one is full. */
+  async #appendCopies(
+    segments: NewSegment[],
+    batches: readonly Buffer[],
+    endOffset: Offset,
+  ): Promise<void> {
+    const { folder, config } = this.log;
+    const writes = new Map<NewSegment, { position: number; batches: Buffer[] }>();
+    for (const batch of batches) {
+      let last = segments.at(-1);
+      if (last === undefined || last.bytes + batch.length > config.segmentBytes) {
+        last = { baseOffset: offset(Number(batch.readBigInt64BE(layout.baseOffset))), bytes: 0 };
+        segments.push(last);
+      }
+      if (!writes.has(last)) writes.set(last, { position: last.bytes, batches: [] });
+      writes.get(last)?.batches.push(batch);
+      last.bytes += batch.length;
+    }
+    for (const [{ baseOffset }, write] of writes) {
+      const path = `${folder}/${swapFileName({ kind: 'copied', baseOffset, endOffset })}`;
+      const bytes = Buffer.concat(write.batches);
+      if (!this.#context.space.hasSpace(bytes.length)) throw noSpace(path);
+      this.#context.space.use(bytes.length);
+      await this.#write(path, (output) => writeAll(output, [bytes], write.position));
     }
   }
 
@@ -230,14 +267,17 @@ export class LogRepair {
 }
 
 /** The offsets of a missing file between two others count as missing from the one before it. */
-async function listExpected({ fs }: LogContext, log: PartitionLog): Promise<ExpectedSegment[]> {
+async function listExpected(
+  { fs, store }: LogContext,
+  log: PartitionLog,
+): Promise<ExpectedSegment[]> {
   const { checkpointEnd: end, logStartOffset } = log;
   const at = (baseOffset: Offset, bytes: number) => ({
     baseOffset,
     bytes,
     path: segmentPath(log, baseOffset),
   });
-  const listed = await listSegmentFiles(fs, log.folder);
+  const listed = store.markOldCopies(log.key, await listSegmentFiles(fs, log.folder));
   const files = listed.filter(({ baseOffset }) => baseOffset < end.segmentBase);
   files.push(at(end.segmentBase, end.position));
   if (files.every(({ baseOffset }) => baseOffset > logStartOffset))

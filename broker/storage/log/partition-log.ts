@@ -107,7 +107,19 @@ export interface FileChange {
   /** Starts a new active segment first. */
   readonly seals?: boolean;
   /** Set if the segments come from a replica that was compacted differently. */
-  readonly copied?: { readonly hasTransactions: boolean } | undefined;
+  readonly copied?:
+    | { readonly hasTransactions: boolean; readonly origin: LogOrigin | undefined }
+    | undefined;
+}
+
+/**
+ * How a follower's records relate to the log of one epoch's leader (rule B5.14).
+ * - `copied`: they all came from that leader.
+ * - `outdated`: the leader may have dropped a tombstone for one of them, so they must be replaced.
+ */
+export interface LogOrigin {
+  readonly kind: 'copied' | 'outdated';
+  readonly leaderEpoch: LeaderEpoch;
 }
 
 interface QueuedDeletion {
@@ -121,6 +133,8 @@ export class PartitionLog {
   readonly transactions: LogTransactions;
   /** The damage that could not be repaired, oldest first. Reads stop before it and resume after it. */
   damagedRanges: readonly DamagedRange[] = [];
+  /** Not saved, and forgotten whenever the log may lose records. */
+  origin: LogOrigin | undefined;
   readonly #context: LogContext;
   readonly #files: LogFiles;
   readonly #writer: LogWriter;
@@ -155,6 +169,7 @@ export class PartitionLog {
   #isTruncating = false;
   /** A write failed, and memory does not match the files yet. Outlasts a failed truncation. */
   #needsRepair = false;
+  #awaitsBatches: boolean;
   #isClosed = false;
   #isAbandoned = false;
 
@@ -180,6 +195,9 @@ export class PartitionLog {
     const highWatermark = lower(metadata.highWatermark, end);
     this.#metadata = { ...metadata, highWatermark, isTruncating: false, reliedOnPageCache: false };
     this.#setEpochs(metadata.epochs.filter((entry) => entry.startOffset <= end));
+    const { damage } = metadata;
+    this.#awaitsBatches =
+      damage?.isRepairable ?? (damage !== undefined && damage.at < end && this.repairsBatches);
 
     this.transactions = new LogTransactions(context.store, this, () => this.#loadForTransactions());
     this.#files = new LogFiles(context, this);
@@ -238,6 +256,11 @@ export class PartitionLog {
   /** Set while the log is known to have lost stored records, which makes the replica suspect. */
   get damage(): LogDamage | undefined {
     return this.#metadata.damage;
+  }
+
+  /** True until the log's batches from the damage on are known to be intact, or to be of no use. */
+  get awaitsBatches(): boolean {
+    return this.#awaitsBatches;
   }
 
   /** Whether damaged batches are repaired in place, as they are from feature level 2. */
@@ -306,15 +329,20 @@ export class PartitionLog {
   }
 
   /** Durably records that the log is corrupt from offset `at` on. */
-  async markDamage(at: Offset, isRepairable = false): Promise<void> {
+  async markDamage(at: Offset, awaitsBatches = false): Promise<void> {
+    // A log that has lost its end is not whole once its batches are repaired.
+    const isRepairable = awaitsBatches && (this.damage === undefined || this.damage.isRepairable);
     const damage = { at, logEndBefore: this.#logEndOffset };
     this.#metadata.damage = isRepairable ? { ...damage, isRepairable } : damage;
+    this.#awaitsBatches = awaitsBatches;
+    this.origin = undefined;
     await this.saveMetadata();
   }
 
   /** Called once replication has restored the lost records. */
   async clearDamage(): Promise<void> {
     this.#metadata.damage = undefined;
+    this.#awaitsBatches = false;
     await this.saveMetadata();
   }
 
@@ -452,7 +480,7 @@ export class PartitionLog {
     if (this.#isTruncating) return undefined;
     if (this.#producers !== undefined || this.#isReplayingProducers) return this.#producers;
     // A replay would fail at the damage, and stop a replica that an election may be waiting for.
-    if (this.damage?.isRepairable === true) return undefined;
+    if (this.#awaitsBatches) return undefined;
     const snapshot = this.#context.store.producersAt(this.key, this.#logEndOffset);
     if (snapshot?.endOffset === this.#logEndOffset || this.bytes === 0) {
       this.#setProducers(
@@ -671,6 +699,7 @@ export class PartitionLog {
     if (end.offset < this.highWatermark) this.transactions.follow(undefined);
     const changes = new LogChanges();
     changes.truncateProducers(this.key, end.offset);
+    changes.segmentSizes(this.key, { from: end.segmentBase });
     store.truncateCleanerCheckpoint(changes, this.key, end.offset);
     // Segments below the log start offset are still in `segments`. The next load removes them.
     await this.#commitTruncation({ removeTo: offset(0), end }, changes);
@@ -700,6 +729,7 @@ export class PartitionLog {
     const empty = { endOffset: start, largestTimestamp: -1, producers: noProducers };
     const changes = new LogChanges()
       .truncateProducers(this.key, start)
+      .segmentSizes(this.key, { from: 0 })
       .producers(this.key, empty, start);
     this.transactions.removeAbortsBelow(changes, start);
     this.#context.store.truncateCleanerCheckpoint(changes, this.key, 0);
@@ -729,6 +759,7 @@ export class PartitionLog {
   async #commitTruncation(bounds: LogBounds, changes: LogChanges): Promise<void> {
     const { fs, handles, journal } = this.#context;
     const metadata = this.#metadata;
+    this.origin = undefined;
     this.#verifiedEnd = offset(0);
     this.#recoveredEnd = lower(this.#recoveredEnd, bounds.end.offset);
     metadata.checkpointEnd = bounds.end;
@@ -835,6 +866,7 @@ export class PartitionLog {
   async #applyChange({ apply, span, seals, copied }: FileChange): Promise<void> {
     if (copied !== undefined) await this.#forgetDerivedState(copied.hasTransactions);
     await (copied === undefined ? apply() : this.#rewrite(apply));
+    if (copied !== undefined) this.origin = copied.origin;
     const end = this.checkpointEnd.offset;
     if (seals === true)
       this.#metadata.checkpointEnd = { offset: end, segmentBase: end, position: 0 };

@@ -11,6 +11,7 @@ import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { type FileHandle, writeAll } from '../../../proto/runtime/file-system.ts';
+import { diskBlockBytes } from '../core/damaged-ranges.ts';
 import { beginEpoch, type EpochHistory, epochAt } from '../core/epoch-history.ts';
 import type { ProducerSnapshot } from '../core/producer-state.ts';
 import { ignoreDamagedLog } from '../log/log-files.ts';
@@ -18,7 +19,13 @@ import { replayProducers } from '../log/producer-replay.ts';
 import { defaultLogConfig } from '../log-config.ts';
 import type { LogContext } from '../log-context.ts';
 import { logName } from '../log-key.ts';
-import { hasBytes, type LogMetadata, type LogPosition, newLogMetadata } from '../log-metadata.ts';
+import {
+  hasBytes,
+  type LogMetadata,
+  type LogPosition,
+  mayLackRecords,
+  newLogMetadata,
+} from '../log-metadata.ts';
 import { LogChanges } from '../log-store.ts';
 import { bytesBelow, sumBytes } from '../segment/segment.ts';
 import {
@@ -81,13 +88,16 @@ export async function recoverLog(
   const isComplete = isReachable && !lostVerified;
   const isKnownGood = isComplete && !input.isJournalDamaged;
   const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
-  const mayRepair = stored !== 'damaged' && !input.hadMissingFiles && !input.isJournalDamaged;
-  if (verdict === 'damaged' && mayRepair && context.store.repairsBatches()) {
-    const first = isReachable ? tail : beforeCheckpointSegment(known);
-    const repairable = await scanPastDamage(context, { key, input, known, files }, first);
+  if (verdict === 'damaged' && context.store.repairsBatches()) {
+    const log = { key, input, known, files };
+    const mayHaveEnd = stored !== 'damaged' && !input.hadMissingFiles && !input.isJournalDamaged;
+    const holed =
+      (mayHaveEnd && !isReachable
+        ? await scanPastDamage(context, log, beforeCheckpointSegment(known), true)
+        : undefined) ?? (await scanPastDamage(context, log, tail, mayHaveEnd && isReachable));
     // If the damage defeats even that, it is truncated after all.
     const report =
-      repairable && (await commitRecovery(context, logFolder, repairable).catch(ignoreUnreadable));
+      holed && (await commitRecovery(context, logFolder, holed).catch(ignoreUnreadable));
     if (report !== undefined) return report;
   }
   const fallbackReason = isComplete
@@ -170,17 +180,18 @@ async function scan(
 }
 
 /**
- * Continues a scan that ended at damage. Returns undefined unless the log still has its end and the
- * epochs of the damaged offsets are known, without which other replicas' batches cannot be verified.
+ * Continues a scan that ended at damage, up to the last intact batch. Returns undefined if there is
+ * none whose epoch is known, since other replicas' batches could then not be verified.
  */
 async function scanPastDamage(
   context: LogContext,
   log: Pick<RecoveryOutcome, 'key' | 'known' | 'files'> & { readonly input: RecoveryInput },
   first: TailScan,
+  mayHaveEnd: boolean,
 ): Promise<RecoveryOutcome | undefined> {
   const { known, files, input } = log;
-  if (known.damage !== undefined && known.damage.isRepairable !== true) return undefined;
   let at = Math.min(first.end.offset, known.damage?.at ?? Infinity);
+  let longest: Pick<RecoveryOutcome, 'tail' | 'verdict'> | undefined;
   for (let tail = first; ; ) {
     let epochs = withLaterEpochs(tail.epochs, known.epochs);
     let checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
@@ -188,29 +199,43 @@ async function scanPastDamage(
     const doubted = tail.epochs.at(-1);
     const isSaved = known.epochs.some(({ epoch }) => epoch === doubted?.epoch);
     if (checkpointEnd === undefined && doubted !== undefined && !isSaved) {
-      at = Math.min(at, doubted.startOffset);
       epochs = withLaterEpochs(tail.epochs.slice(0, -1), known.epochs);
       checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
+      if (checkpointEnd !== undefined) at = Math.min(at, doubted.startOffset);
     }
-    if (checkpointEnd === undefined) return undefined;
+    if (checkpointEnd === undefined) break;
     const rest = await scan(context, { ...known, checkpointEnd, epochs }, files, known);
-    if (rest.end.offset === checkpointEnd.offset) return undefined;
+    if (rest.end.offset === checkpointEnd.offset) break;
     const scanned = [...new Set([...tail.scanned, ...rest.scanned])];
-    tail = {
-      ...rest,
-      start: first.start,
-      scanned,
-      bytesScanned: tail.bytesScanned + rest.bytesScanned,
-    };
-    const isKnownGood = tail.end.offset >= (known.verifiedEnd ?? 0);
-    const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
-    if (verdict === 'damaged') continue;
-    const damage = { at: offset(at), logEndBefore: tail.end.offset, isRepairable: true } as const;
-    const message =
-      'Recovery found corruption in a log; looking for an intact copy of the affected records.';
-    context.logger.error('log-damaged', message, { ...log.key, at, reason: first.reason });
-    return { ...log, known: { ...known, damage }, tail, verdict, fallbackReason: undefined };
+    const bytesScanned = tail.bytesScanned + rest.bytesScanned;
+    const longer = { ...rest, start: first.start, scanned, bytesScanned };
+    const verdict = await classifyLogEnd(context, {
+      input,
+      tail: longer,
+      files,
+      isKnownGood: true,
+    });
+    // A short run amid invalid bytes may be a misplaced block, whose offsets would hide later batches.
+    const isCredible = rest.reason === undefined || rest.bytesScanned > diskBlockBytes;
+    if (isCredible || verdict !== 'damaged') longest = { tail: longer, verdict };
+    if (isCredible && verdict !== 'damaged') break;
+    tail = isCredible
+      ? longer
+      : { ...tail, scanned, end: { ...rest.end, offset: tail.end.offset } };
   }
+  if (longest === undefined) return undefined;
+  const { tail, verdict } = longest;
+  const message =
+    'Recovery found corruption in a log; looking for an intact copy of the affected records.';
+  context.logger.error('log-damaged', message, { ...log.key, at, reason: first.reason });
+  const damage = { at: offset(at), logEndBefore: tail.end.offset };
+  const isComplete =
+    tail.end.offset >= Math.max(known.verifiedEnd ?? 0, known.checkpointEnd.offset);
+  const outcome = { ...log, tail, fallbackReason: 'the log may have lost its end' };
+  if (mayHaveEnd && isComplete && verdict !== 'damaged' && !mayLackRecords(known, false))
+    return { ...outcome, known: { ...known, damage: { ...damage, isRepairable: true } }, verdict };
+  const kept = isComplete ? known : capVerifiedEpoch(known, tail.epochs);
+  return { ...outcome, known: { ...kept, damage }, verdict: 'damaged' };
 }
 
 /** A scan that skips the segment of the checkpoint end, because that file is short or missing. */
@@ -302,9 +327,10 @@ async function commitRecovery(
   const kept = { keptPath: context.keptPath, name: `${logName(key)}-${context.clock.wall()}` };
   const keptPaths = verdict === 'damaged' ? await keepCopyFrom(logFolder, tail.end, kept) : [];
   if (verdict !== 'whole') warnOfTruncation(context, outcome, keptPaths);
-  // Corruption below the scanned range is still on disk, and only its marker gets it truncated.
+  // Corruption that the scan has not covered is still on disk, and only its marker gets it repaired.
+  const { offset: verifiedFrom } = context.store.repairsBatches() ? tail.end : tail.start;
   const earlier =
-    known.damage !== undefined && known.damage.at < tail.start.offset ? known.damage : undefined;
+    known.damage !== undefined && known.damage.at < verifiedFrom ? known.damage : undefined;
   const damage: LogMetadata['damage'] =
     verdict === 'damaged'
       ? {
@@ -351,6 +377,7 @@ async function commitRecovery(
   };
   const changes = new LogChanges().truncateProducers(key, tail.end.offset);
   context.store.truncateCleanerCheckpoint(changes, key, tail.end.offset);
+  changes.segmentSizes(key, { from: tail.end.segmentBase });
   if (snapshot !== undefined) changes.producers(key, snapshot, 0);
   changes.metadata(key, metadata).markIdle(key);
   await context.store.commit(changes);
@@ -380,7 +407,8 @@ async function rebuildState(
   }: Pick<RecoveryOutcome, 'key' | 'known' | 'tail' | 'files'>,
 ): Promise<ProducerSnapshot | undefined> {
   await context.indexes.remove(key, start.segmentBase);
-  if (known.damage?.isRepairable === true) return undefined;
+  if (context.store.repairsBatches() && (known.damage?.at ?? Infinity) < end.offset)
+    return undefined;
   const segments = await SegmentSet.load(segmentContext(context, key), files, end);
   await segments.indexFrom(start);
   segments.saveActiveIndex();

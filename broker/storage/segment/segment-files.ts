@@ -24,15 +24,17 @@ export interface SegmentFile {
   readonly baseOffset: Offset;
   readonly path: string;
   readonly bytes: number;
+  /** See `LogStore.markOldCopies`. */
+  readonly isOldCopy?: boolean;
 }
 
 /**
  * Compaction output that replaces the segments from `baseOffset` to `endOffset`. A `.cleaned` file
- * is still being written, as is the `.copied` file of a repair. A `.swap` file is complete and
- * supersedes those segments.
+ * is still being written, as are the `.copied` files of a repair, until the first becomes `.commit`.
+ * A `.swap` file is complete and supersedes those segments.
  */
 export interface SwapFile {
-  readonly kind: 'cleaned' | 'copied' | 'swap';
+  readonly kind: 'cleaned' | 'copied' | 'commit' | 'swap';
   readonly baseOffset: Offset;
   /** Exclusive. */
   readonly endOffset: Offset;
@@ -54,7 +56,7 @@ export function swapFileName({ kind, baseOffset, endOffset }: SwapFile): string 
 }
 
 export function parseSwapFileName(name: string): SwapFile | undefined {
-  const match = /^([0-9]{20})-([0-9]{20})\.(cleaned|copied|swap)$/.exec(name);
+  const match = /^([0-9]{20})-([0-9]{20})\.(cleaned|copied|commit|swap)$/.exec(name);
   const [base, end] = [Number(match?.[1]), Number(match?.[2])];
   if (match === null || !Number.isSafeInteger(base) || !Number.isSafeInteger(end)) return undefined;
   const kind = match[3] as SwapFile['kind'];

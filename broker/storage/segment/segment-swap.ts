@@ -9,6 +9,10 @@
  *
  * A crash before the commit point leaves the old segments. After it, `finishSwaps` completes the
  * swap.
+ *
+ * A repair may bring several `.copied` files, which all carry the end offset of the last. Renaming
+ * the first to `.commit` is their commit point. They then become `.swap` files, that one last, and
+ * are swapped in oldest first.
  */
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import {
@@ -48,15 +52,59 @@ export function failedBeforeSwap({ errno, operation, path }: FileSystemError): b
 /** Completes or discards interrupted swaps and lists the segments. The log must not be loaded. */
 export async function finishSwaps(log: LogFolder): Promise<SegmentFile[]> {
   const { fs, folder } = log;
-  const names = await listFolder(fs, folder);
-  let isListingCurrent = true;
-  for (const name of names) {
-    const file = parseSwapFileName(name);
-    if (file === undefined) continue;
-    isListingCurrent = false;
-    await (file.kind === 'swap' ? finishSwap(log, file) : fs.remove(`${folder}/${name}`));
+  let names = await listFolder(fs, folder);
+  if (names.some((name) => name.endsWith('.commit'))) {
+    await finishCopies(log);
+    names = await listFolder(fs, folder);
   }
-  return listSegmentFiles(fs, folder, isListingCurrent ? names : undefined);
+  const files = swapFiles(names);
+  for (const file of files)
+    await (file.kind === 'swap'
+      ? finishSwap(log, file)
+      : fs.remove(`${folder}/${swapFileName(file)}`));
+  return listSegmentFiles(fs, folder, files.length === 0 ? names : undefined);
+}
+
+/** Installs all `.copied` files, which must be durable. The first has this span. */
+export async function swapInCopies(log: LogFolder, span: Omit<SwapFile, 'kind'>): Promise<void> {
+  await renameSwap(log, { ...span, kind: 'copied' }, 'commit');
+  await finishCopies(log);
+}
+
+/** Deletes the files of a replacement that was not committed. */
+export async function removeCopies({ fs, folder }: LogFolder): Promise<void> {
+  const files = swapFiles(await listFolder(fs, folder));
+  if (files.some(({ kind }) => kind === 'commit')) return;
+  for (const file of files)
+    if (file.kind === 'copied') await fs.remove(`${folder}/${swapFileName(file)}`);
+}
+
+async function finishCopies(log: LogFolder): Promise<void> {
+  const { fs, folder } = log;
+  const files = swapFiles(await fs.list(folder)).filter(({ kind }) => kind !== 'cleaned');
+  for (const kind of ['copied', 'commit']) {
+    await fs.syncDirectory(folder);
+    for (const file of files) if (file.kind === kind) await renameSwap(log, file, 'swap');
+  }
+  for (const file of files) await finishSwap(log, { ...file, kind: 'swap' });
+}
+
+function renameSwap(
+  { fs, folder }: LogFolder,
+  file: SwapFile,
+  kind: SwapFile['kind'],
+): Promise<void> {
+  return fs.rename(
+    `${folder}/${swapFileName(file)}`,
+    `${folder}/${swapFileName({ ...file, kind })}`,
+  );
+}
+
+/** Oldest first. */
+function swapFiles(names: readonly string[]): SwapFile[] {
+  return names
+    .flatMap((name) => parseSwapFileName(name) ?? [])
+    .sort((a, b) => a.baseOffset - b.baseOffset);
 }
 
 async function finishSwap(log: LogFolder, swap: SwapFile): Promise<void> {

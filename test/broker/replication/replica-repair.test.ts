@@ -29,7 +29,7 @@ describe('repair of a corrupt replica', () => {
     await world.settle();
     const repair = new ReplicaRepair(nodeId(2));
     const partition = state([1, 2, 3], { isr: nodes(1, 3) });
-    const replica = { log, partition, isCompacted: false };
+    const replica = { log, partition, mustStartOver: false };
 
     await world.run(log.markDamage(offset(4)));
     repair.forget(log);
@@ -52,7 +52,7 @@ describe('repair of a corrupt replica', () => {
     const log = await world.create();
     const repair = new ReplicaRepair(nodeId(2));
     const partition = state([1, 2, 3], { isr: nodes(1, 3), suspects: nodes(2) });
-    const replica = { log, partition, isCompacted: true };
+    const replica = { log, partition, mustStartOver: true };
     expect(repair.decide(replica)).toBe('open');
     repair.onOpened(replica);
 
@@ -77,7 +77,9 @@ describe('repair of a corrupt replica', () => {
     await world.settle();
     expect(log.logStartOffset).toBe(0);
     const partition = state([1, 2, 3], { isr: nodes(1, 3) });
-    await world.run(new ReplicaRepair(nodeId(2)).truncate({ log, partition, isCompacted: false }));
+    await world.run(
+      new ReplicaRepair(nodeId(2)).truncate({ log, partition, mustStartOver: false }),
+    );
     await deleted;
     expect([log.logStartOffset, log.highWatermark, log.logEndOffset]).toEqual([4, 4, 4]);
   });

@@ -24,7 +24,7 @@ export const batchRepairMutants: readonly Mutant[] = [
     'truncate-in-recovery',
     'Recovery discards the intact batches that follow damage.',
     'broker/storage/recovery/log-recovery.ts',
-    "verdict === 'damaged' && mayRepair",
+    "verdict === 'damaged' && context.store.repairsBatches()",
     'false',
   ),
   mutant(
@@ -33,6 +33,47 @@ export const batchRepairMutants: readonly Mutant[] = [
     'broker/storage/log/partition-log.ts',
     'this.#latestEpoch !== epochBefore &&',
     'false &&',
+  ),
+  mutant(
+    'truncate-after-lost-end',
+    'A log that has lost its end is truncated at its first damaged batch.',
+    'broker/storage/log/partition-log.ts',
+    'damage.at < end && this.repairsBatches',
+    'false',
+  ),
+  mutant(
+    'empty-suspect-compacted-log',
+    'A suspect compacted log is emptied before it is copied again.',
+    'broker/replication/replica-repair.ts',
+    'topic.settings.compacts && !log.repairsBatches',
+    'topic.settings.compacts',
+  ),
+  {
+    ...mutant(
+      'follow-past-dropped-tombstone',
+      'A follower that has lost records keeps a value whose tombstone the leader has dropped.',
+      core,
+      'return hasDroppedTombstones(header) ||',
+      'return',
+    ),
+    rule: 'B5.14',
+  },
+  {
+    ...mutant(
+      'accept-old-segment',
+      'An old copy of a compacted segment is served.',
+      'broker/storage/log-store.ts',
+      'file.bytes > (bytes ?? Infinity)',
+      'false',
+    ),
+    rule: 'B5.14',
+  },
+  mutant(
+    'trust-short-run',
+    'Recovery takes a misplaced block for the continuation of a log, and misses its real end.',
+    'broker/storage/recovery/log-recovery.ts',
+    'rest.bytesScanned > diskBlockBytes',
+    'true',
   ),
   mutant(
     'register-as-suspect',

@@ -13,9 +13,9 @@ export interface StoredBatch {
 /** The paths of the files in a folder, in order. */
 export function filesIn(disk: MemoryDisk, folder: string, pattern = /^\d+\.log$/): string[] {
   const directory = findNode(disk.tree.root, folder);
-  const names = directory?.kind === 'directory' ? [...directory.entries.keys()] : [];
-  return names
-    .filter((name) => pattern.test(name))
+  const entries = directory?.kind === 'directory' ? [...directory.entries] : [];
+  return entries
+    .flatMap(([name, { kind }]) => (kind === 'file' && pattern.test(name) ? [name] : []))
     .sort()
     .map((name) => `${folder}/${name}`);
 }

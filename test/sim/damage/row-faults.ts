@@ -1,4 +1,5 @@
 /** The ways in which damage to a store's file shows in its rows. */
+import { checksumTable } from '../../../broker/storage/checksummed-store.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { indexTables } from '../../../broker/storage/segment/index-store.ts';
 import type { KeyValueEntry } from '../../../proto/runtime/key-value.ts';
@@ -8,7 +9,7 @@ import { choose, type World } from '../world.ts';
 
 /** A node can rebuild these from its segments, so damage to them is no loss of storage. */
 export const derivedTables = ['log-producers', 'log-aborted', 'log-compaction', ...indexTables];
-export const primaryTables = ['log-record', 'log-active'];
+export const primaryTables = ['log-record', 'log-active', 'log-node', checksumTable];
 
 export const rowFaultKinds = ['flipped key', 'flipped value', 'deleted row', 'stale row'] as const;
 
@@ -28,7 +29,9 @@ export async function damageRow(
       ? storage
           .mount(time.clock)
           .open('/data/index', { durability: 'unsynced', tables: indexTables })
-      : storage.mount(time.clock).open('/data/meta', { durability: 'synced', tables: logTables });
+      : storage
+          .mount(time.clock)
+          .open('/data/meta', { durability: 'synced', tables: [...logTables, checksumTable] });
   const [store, earlier] = [await open(target.now), await open(target.earlier)];
   try {
     const rows = [...store.range(table, {})];
@@ -47,6 +50,17 @@ export async function damageRow(
   } finally {
     await Promise.all([store.close(), earlier.close()]);
   }
+}
+
+/** Deletes the metadata of all logs of a stopped node, without updating any checksum. */
+export async function deleteLogRows({ time }: World, { storage }: MachineStorage): Promise<void> {
+  const options = { durability: 'synced', tables: logTables } as const;
+  const store = await storage.mount(time.clock).open('/data/meta', options);
+  const table = 'log-record';
+  await store.commit(
+    Array.from(store.range(table, {}), ({ key }) => ({ table, key, value: undefined })),
+  );
+  await store.close();
 }
 
 function flipped(bytes: Buffer, random: SeededRandom): Buffer {

@@ -4,11 +4,16 @@ import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
 import {
   damagerOf,
+  expectEndFoundPastForeignBatches,
   expectEpochStartRepaired,
   expectForeignBatchesReplaced,
+  expectLastCopyKept,
   expectLossReported,
   expectNothingBroughtBack,
+  expectOldSegmentReplaced,
+  expectOutdatedLogKept,
   expectRecovery,
+  expectRollbackRevivesNothing,
   expectScatteredDamageRepaired,
   expectTombstoneNotLost,
   expectUncommittedTailDropped,
@@ -73,7 +78,15 @@ describe('replicas that are all damaged, at different places', () => {
     expect(scene.world.reached.has('log-tail-truncated')).toBe(false);
   });
 
-  it('keep their logs after a crash, if the first batch of an epoch is damaged', expectEpochStartRepaired);
+  it(
+    'keep their logs after a crash, if the first batch of an epoch is damaged',
+    expectEpochStartRepaired,
+  );
+
+  it(
+    'keep their logs after a crash, if batches of another log precede the end',
+    expectEndFoundPastForeignBatches,
+  );
 
   it('repair a compacted log in place where they have the same batches', async () => {
     const scene = await withBatches({ 'cleanup.policy': 'compact' });
@@ -145,12 +158,74 @@ describe('a damaged replica', () => {
   });
 });
 
+describe('a replica that has lost storage', () => {
+  describe.each(['delete', 'compact'])('with cleanup.policy=%s', (policy) => {
+    it.each(['journal', 'end', 'metadata'] as const)(
+      'keeps the last copy of a batch after losing its %s',
+      (loss) => expectLastCopyKept(loss, { 'cleanup.policy': policy }),
+    );
+  });
+
+  it(
+    'keeps an outdated compacted log until the leader can replace all of it',
+    expectOutdatedLogKept,
+  );
+
+  it.each([
+    ['alone', []],
+    ['with another record', [record('other')]],
+  ])('does not revive a key whose tombstone was in a batch %s', async (_, others) => {
+    await expectRollbackRevivesNothing(others);
+  });
+});
+
 describe('the repair of a compacted log', () => {
+  it.each(['running', 'stopped'] as const)(
+    'replaces an old copy of a segment that appears while the node is %s',
+    expectOldSegmentReplaced,
+  );
+
+  it('takes a replacement from a replica that left the ISR first in a full outage', async () => {
+    const scene = await withUnevenCompaction();
+    const [first, second, whole] = scene.brokers;
+    await expectRecovery(scene);
+    whole.kill();
+    await scene.time.advance(2_000);
+    for (const filler of ['a', 'b', 'c']) await scene.send('t', record(filler, 4_000));
+    for (const node of [first, second]) node.kill();
+    for (const { disk } of [first, second])
+      deleteFile(disk, filesIn(disk, scene.folder('t'))[0] ?? '');
+    for (const node of scene.brokers) node.start();
+    await expectRecovery(scene);
+  });
+
+  it('keeps the new segments within segment.bytes', async () => {
+    const scene = await expectRollbackRevivesNothing();
+    const { disk } = scene.brokers[1];
+    const sizes = filesIn(disk, scene.folder('t')).map((path) => disk.file(path).size);
+    expect(scene.world.reached.get('compacted-log-outdated')).toBe(1);
+    expect(Math.max(...sizes)).toBeLessThan(4_200);
+  });
+
+  it('is not needed by a follower that was only away while the others compacted', async () => {
+    const scene = await withUnevenCompaction();
+    const [, away] = scene.brokers;
+    await expectRecovery(scene);
+    away.kill();
+    await scene.send('t', { key: 'kfirst', value: null });
+    for (let round = 0; round < 4; round++) {
+      await scene.send('t', record('again', 4_000));
+      await scene.time.advance(1_000);
+    }
+    await expectRecovery(scene);
+    expect(scene.world.reached.has('compacted-log-outdated')).toBe(false);
+  });
+
   it('brings back neither a deleted key nor an aborted record', expectNothingBroughtBack);
 
   it('does not lose the tombstone of a value that it keeps', expectTombstoneNotLost);
 
-  it.each([1, 3, 5, 7, 9, 11, 13])(
+  it.each([1, 4, 7, 9, 11, 13, 15, 17, 19])(
     'survives a power loss at step %i of a replacement',
     async (step) => {
       const scene = await withUnevenCompaction();
@@ -164,7 +239,7 @@ describe('the repair of a compacted log', () => {
       await scene.time.runUntil(() => steps >= 2 * step, 60_000);
       node.losePower();
       await expectRecovery(scene);
-      expect(filesIn(node.disk, scene.folder('t'), /copied|swap/)).toEqual([]);
+      expect(filesIn(node.disk, scene.folder('t'), /copied|commit|swap/)).toEqual([]);
     },
   );
 

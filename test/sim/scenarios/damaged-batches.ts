@@ -1,9 +1,11 @@
 /** Scenarios in which replicas repair each other's batches, shared by tests and mutants. */
 import { deepStrictEqual, ok, rejects, strictEqual } from 'node:assert';
 import { offset } from '../../../proto/model/offset.ts';
-import { flipBit } from '../../support/runtime/disk-damage.ts';
+import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
+import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
-import { overwrite } from '../damage/log-files.ts';
+import { contentOf, deleteFile, filesIn, overwrite } from '../damage/log-files.ts';
+import { deleteLogRows } from '../damage/row-faults.ts';
 import { type DamageScene, type KeyValue, startDamageScene } from '../damage/scene.ts';
 
 export const record = (key: number | string, bytes = 500): KeyValue => ({
@@ -66,7 +68,9 @@ export async function expectScatteredDamageRepaired(
 export async function expectEpochStartRepaired(): Promise<void> {
   const scene = await withBatches();
   const [, leader] = scene.brokers;
-  await scene.run(scene.client.admin.electLeader({ topic: 't', partition: 0 }, { leader: leader.id }));
+  await scene.run(
+    scene.client.admin.electLeader({ topic: 't', partition: 0 }, { leader: leader.id }),
+  );
   await scene.time.advance(200);
   for (let at = 40; at < 50; at++) await scene.send('t', record(at));
   await scene.time.advance(100);
@@ -87,6 +91,22 @@ export async function expectForeignBatchesReplaced(): Promise<void> {
   const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
   overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 0, foreign.subarray(0, 4_096));
   await expectRecovery(scene);
+}
+
+/** After a crash, two logs have a block of another topic with far higher offsets just before their ends. */
+export async function expectEndFoundPastForeignBatches(): Promise<void> {
+  const scene = await startDamageScene({ t: {}, other: {} });
+  for (let at = 0; at < 40; at++) await scene.send('other', record(at, 100));
+  for (let at = 0; at < 20; at++) await scene.send('t', record(at));
+  await scene.time.advance(100);
+  for (const node of scene.brokers) node.kill();
+  for (const node of scene.brokers.slice(1)) {
+    const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
+    overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 4_096, foreign.subarray(-2_048));
+  }
+  damagerOf(scene, scene.brokers[0])(17);
+  await expectRecovery(scene);
+  strictEqual(scene.world.reached.has('log-tail-truncated'), false);
 }
 
 /** No replica has offset 20. Returns once that has been reported. */
@@ -196,5 +216,106 @@ export async function expectUncommittedTailDropped(): Promise<void> {
   damagerOf(scene, leader)(40);
   leader.start();
   await scene.time.advance(1_000);
+  await expectRecovery(scene);
+}
+
+/** Restarts the brokers, so that no batch is served from memory. */
+export async function emptyCaches(scene: DamageScene): Promise<void> {
+  await scene.stopBrokers();
+  for (const node of scene.brokers) node.start();
+  await scene.expectRepaired();
+}
+
+/** Appends fillers until every replica has compacted all that came before them. */
+async function compactFully(scene: DamageScene): Promise<void> {
+  for (const filler of ['x', 'y', 'z']) {
+    await scene.send('t', record(filler, 4_000));
+    await scene.time.advance(1_000);
+  }
+}
+
+/**
+ * A follower's directory returns to a moment before a key was deleted, too recent for the controller
+ * to notice. The tombstone is gone everywhere, and its batch may have had other records.
+ */
+export async function expectRollbackRevivesNothing(others: KeyValue[] = []): Promise<DamageScene> {
+  const scene = await startDamageScene({ t: compacted });
+  const [, follower] = scene.brokers;
+  await scene.send('t', record('deleted'));
+  for (let at = 0; at < 10; at++) await scene.send('t', record(at, 3_000));
+  await scene.time.advance(100);
+  const earlier = copyStorage(follower);
+  await scene.send('t', { key: 'kdeleted', value: null }, ...others);
+  await compactFully(scene);
+  follower.loseDisk(earlier);
+  await scene.time.advance(2_000);
+  // It must not compact before its segments are checked.
+  follower.overrides.set('cleaner-check-ms', '3600000');
+  follower.start();
+  await scene.time.runUntil(() => follower.running?.broker !== undefined, 10_000);
+  deepStrictEqual(scene.state('t')?.suspects, []);
+  await expectRecovery(scene);
+  return scene;
+}
+
+/** A segment returns to its state before compaction, with a value whose tombstone has been dropped. */
+export async function expectOldSegmentReplaced(moment: 'running' | 'stopped'): Promise<void> {
+  const scene = await startDamageScene({ t: compacted });
+  const [node] = scene.brokers;
+  await scene.send('t', record('deleted'), record('kept', 3_000));
+  await scene.send('t', record('next', 3_000));
+  await scene.time.advance(100);
+  const [path = ''] = filesIn(node.disk, scene.folder('t'));
+  const earlier = contentOf(node.disk, path);
+  await scene.send('t', { key: 'kdeleted', value: null });
+  await compactFully(scene);
+  if (moment === 'stopped') await scene.stopBrokers();
+  node.disk.replaceContent(path, earlier);
+  for (const each of scene.brokers) each.start();
+  await scene.time.advance(20_000);
+  await expectRecovery(scene);
+}
+
+/**
+ * A follower loses storage in a crash and has a damaged batch. It also has the only intact copy of a
+ * later one, which the others have yet to find out.
+ */
+export async function expectLastCopyKept(
+  loss: 'journal' | 'end' | 'metadata',
+  config: Record<string, string> = {},
+): Promise<void> {
+  const scene = await startDamageScene({ t: config, a: {}, b: {}, c: {}, d: {}, e: {} });
+  const [leader, other, loser] = scene.brokers;
+  for (let at = 0; at < 40; at++) await scene.sendToAll(record(at));
+  await emptyCaches(scene);
+  await scene.sendToAll(record(40));
+  await scene.time.advance(100);
+  loser.kill();
+  for (const node of [leader, other]) damagerOf(scene, node)(20);
+  damagerOf(scene, loser)(5, 'zero');
+  const [path = ''] = filesIn(loser.disk, scene.folder('t'));
+  if (loss === 'end') truncateFile(loser.disk, path, loser.disk.file(path).size - 2_000);
+  else if (loss === 'metadata') await scene.run(deleteLogRows(scene.world, loser));
+  else
+    for (const file of filesIn(loser.disk, '/data/journal', /journal$/))
+      deleteFile(loser.disk, file);
+  loser.start();
+  await scene.time.runUntil(() => scene.state('t')?.suspects.includes(loser.id) === true, 10_000);
+  await expectRecovery(scene);
+}
+
+/** As above, but the follower's compacted log must be replaced, which the leader cannot do alone. */
+export async function expectOutdatedLogKept(): Promise<void> {
+  const scene = await startDamageScene({ t: compacted });
+  const [leader, follower, other] = scene.brokers;
+  await scene.send('t', record('only copy', 4_000));
+  await scene.send('t', record('deleted'));
+  await scene.time.advance(100);
+  const earlier = copyStorage(follower);
+  await scene.send('t', { key: 'kdeleted', value: null });
+  await compactFully(scene);
+  await emptyCaches(scene);
+  follower.loseDisk(earlier);
+  for (const node of [leader, other]) damagerOf(scene, node)(0);
   await expectRecovery(scene);
 }

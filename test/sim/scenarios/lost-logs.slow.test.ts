@@ -1,6 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { logName } from '../../../broker/storage/log-key.ts';
+import { topicNamed } from '../../../proto/metadata/image.ts';
 import { copyStorage } from '../cluster/machine-storage.ts';
+import { contentOf, filesIn } from '../damage/log-files.ts';
 import {
   expectAbortRebuilt,
   expectFolderKept,
@@ -44,8 +46,11 @@ describe('a broker whose machine was reverted with its memory', () => {
 });
 
 describe('a compacted log whose row is gone', () => {
-  it('is saved before it is copied again', async () => {
-    const scene = await lostLogScene(2);
+  it.each([
+    ['is saved before it is copied again at feature level 1', 1],
+    ['keeps its records at feature level 2', 2],
+  ] as const)('%s', async (_, level) => {
+    const scene = await lostLogScene(level);
     const { time, client, cluster, run, first, second } = scene;
     const config = { 'cleanup.policy': 'compact' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[second.id, first.id]], config }));
@@ -55,10 +60,10 @@ describe('a compacted log whose row is gone', () => {
     first.start();
     await time.advance(5_000);
     expect(cluster.isFullyReplicated).toBe(true);
-    const names = await first.disk.mount().list('/data/kept');
-    const copies = names.map((name) =>
-      Buffer.from(first.disk.file(`/data/kept/${name}`).content()),
-    );
+    const folder = `/data/logs/${topicNamed(cluster.image, 't')?.topicId}-0`;
+    const paths = filesIn(first.disk, level === 1 ? '/data/kept' : folder, /./);
+    const copies = paths.map((path) => contentOf(first.disk, path));
+    expect(filesIn(first.disk, '/data/kept', /./).length).toBe(level === 1 ? 1 : 0);
     expect(copies.join()).toContain('precious');
   });
 });

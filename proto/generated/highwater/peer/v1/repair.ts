@@ -69,7 +69,7 @@ export interface CopyBatchesResponse {
   /** The log is compacted, or has been. */
   readonly isCompacted: boolean;
   /** Responses with the same version come from one log that was not rewritten in between. Empty if
-   * the log may have lost records. */
+   * the log awaits repair, or predates an unclean election. */
   readonly version: string;
   /** If the offset is damaged: where the damage ends, or its segment does. */
   readonly nextIntactOffset?: Offset | undefined;
