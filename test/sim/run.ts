@@ -41,7 +41,7 @@ ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description
   --workers N             number of processes (default: one per CPU)
   --lines N               number of trace lines to print (default: 400)
 
-Exits with 1 if an invariant is violated, or if 300 or more seeds miss a coverage goal.
+Exits with 1 if an invariant is violated, or if 300 or more seeds (100 of damage) miss a coverage goal.
 The trace of each failed seed is saved in test-results.`;
 
 const { values } = parseToolOptions(usage, {
@@ -77,7 +77,7 @@ const { values } = parseToolOptions(usage, {
 });
 
 /** Coverage goals are enforced only for ranges of at least this size. */
-const seedsForGoals = 300;
+const seedsForGoals = values.of === 'damage' ? 100 : 300;
 /** A run that fails this often has a defect that hides the others. */
 const maxFailures = 100;
 
@@ -117,6 +117,7 @@ async function main(): Promise<void> {
   console.log(`${speedup} simulated seconds in each second of processor time`);
   for (const [situation, count] of [...reached].sort(([a], [b]) => (a < b ? -1 : 1)))
     console.log(`  ${count}\t${situation}`);
+  if (run.of === 'damage') console.log(`${reached.get('batches-repaired') ?? 0} batch repairs`);
   printKinds(failed);
   if (failed.length > 0) process.exitCode = 1;
   if (sum.seeds >= seedsForGoals) checkGoals(reached, run.variants);

@@ -45,6 +45,8 @@ export class SimNode {
   running: RunningNode | undefined;
   /** Number of process starts. */
   starts = 0;
+  /** The message of the error that ended the latest process, if one did. */
+  failure: string | undefined;
   disk = new MemoryDisk();
   storage = new MemoryKeyValueStorage();
   /** Called before each disk operation. */
@@ -129,6 +131,7 @@ export class SimNode {
   start(): void {
     if (this.#state !== 'down') return;
     this.#state = 'up';
+    this.failure = undefined;
     const name = `node ${this.id} start ${++this.starts}`;
     this.#note('start');
     this.#world.network.bringBack(this.id);
@@ -273,6 +276,7 @@ export class SimNode {
   #onFatalError(error: unknown, clock: VirtualClock): void {
     if (clock.isStopped) return;
     const { code, message } = HighwaterError.from(error);
+    this.failure = message;
     this.#note(`failed ${code} ${message}`);
     this.#world.reach(`node-failed ${code}`);
     // A full disk may fail start-up or shutdown, which write out the flush journal, but never a

@@ -3,38 +3,69 @@ import type { SimNode } from '../cluster/sim-node.ts';
 import { contentOf, type StoredBatch } from './log-files.ts';
 import type { DamageScene } from './scene.ts';
 
+/** The one broker that loses storage in a round. */
+export interface Loser {
+  readonly node: SimNode;
+  readonly loss: (typeof losses)[number];
+}
+
+export const losses = ['journal', 'metadata', 'recent past', 'distant past'] as const;
+
 export class CopyCounter {
   /** Where each node had its batches before any damage. */
   readonly #batches: ReadonlyMap<SimNode, readonly StoredBatch[]>;
+  readonly #loser: Loser | undefined;
 
-  /** The replicas must be whole and in sync. Only the copies on `nodes` count. */
-  constructor(scene: DamageScene, topic: string, nodes: readonly SimNode[]) {
-    this.#batches = new Map(nodes.map((node) => [node, scene.batches(node, topic)]));
+  /** The replicas must be whole and, apart from the loser's, in sync. */
+  constructor(scene: DamageScene, topic: string, loser: Loser | undefined) {
+    this.#batches = new Map(scene.brokers.map((node) => [node, scene.batches(node, topic)]));
+    this.#loser = loser;
   }
 
   /** The number of intact copies of each batch, by base offset. */
   count(): Map<number, number> {
     const copies = new Map<number, number>();
-    for (const [node, batches] of this.#batches)
+    for (const [node, batches] of this.#batches) {
+      const counts = this.#knowsItsBatches(node);
       for (const batch of batches) {
         const { baseOffset } = batch.header;
-        copies.set(baseOffset, (copies.get(baseOffset) ?? 0) + Number(isIntact(node, batch)));
+        const isCopy = counts && isIntact(node, batch);
+        copies.set(baseOffset, (copies.get(baseOffset) ?? 0) + Number(isCopy));
       }
+    }
     return copies;
   }
 
-  /** The nodes that have no damage at all. */
+  /** The nodes that have all batches and no damage. */
   wholeNodes(): SimNode[] {
-    const isWhole = ([node, batches]: [SimNode, readonly StoredBatch[]]): boolean =>
-      batches.every((batch) => isIntact(node, batch));
-    return [...this.#batches].filter(isWhole).map(([node]) => node);
+    const nodes = this.#loser?.loss.endsWith('past') ? this.#others : [...this.#batches.keys()];
+    return nodes.filter((node) => this.#isWhole(node));
   }
 
-  /** Whether each node still has its last batch. Without it, recovery cannot tell where the log ended. */
+  /** Whether only the loser lacks its last batch, without which recovery cannot tell where a log ended. */
   hasAllEnds(): boolean {
-    return [...this.#batches].every(([node, batches]) =>
-      batches.slice(-1).every((batch) => isIntact(node, batch)),
-    );
+    return this.#others.every((node) => this.#hasEnd(node));
+  }
+
+  get #others(): SimNode[] {
+    return [...this.#batches.keys()].filter((node) => node !== this.#loser?.node);
+  }
+
+  /**
+   * A batch is identified by its offset and epoch. After damage, a log without metadata may not know the
+   * epochs, and one without its end cannot tell its last few batches from a misplaced block.
+   */
+  #knowsItsBatches(node: SimNode): boolean {
+    if (node !== this.#loser?.node) return true;
+    return this.#loser.loss === 'metadata' ? this.#isWhole(node) : this.#hasEnd(node);
+  }
+
+  #isWhole(node: SimNode): boolean {
+    return (this.#batches.get(node) ?? []).every((batch) => isIntact(node, batch));
+  }
+
+  #hasEnd(node: SimNode): boolean {
+    return (this.#batches.get(node) ?? []).slice(-1).every((batch) => isIntact(node, batch));
   }
 }
 

@@ -8,7 +8,7 @@ import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { copyStorage, type MachineStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { choose, formatError, type RunResult, Violation, World } from '../world.ts';
-import { CopyCounter } from './copies.ts';
+import { CopyCounter, type Loser, losses } from './copies.ts';
 import { fileFaultKinds, fileFaults } from './faults.ts';
 import { contentOf, filesIn, overwrite } from './log-files.ts';
 import { damageRow, derivedTables, primaryTables, rowFaultKinds } from './row-faults.ts';
@@ -19,12 +19,26 @@ const rounds = 3;
 /** The state of the brokers when the damage happens. `crashed` ones have batches above their checkpoints. */
 const moments = ['running', 'shut down', 'crashed'] as const;
 
+const places = [
+  'a segment',
+  'a compacted segment',
+  'an internal topic',
+  'the journal',
+  'a small file',
+] as const;
+
 export const damageGoals: readonly string[] = [
-  ...fileFaultKinds.flatMap((kind) => [`${kind} in a segment`, `${kind} in the journal`]),
+  ...fileFaultKinds.flatMap((kind) => places.map((place) => `${kind} in ${place}`)),
+  ...['identity', 'clean-stop', 'formation', 'stop-reserve'].map(
+    (name) => `damage to /data/${name}`,
+  ),
   ...rowFaultKinds.map((kind) => `${kind} in a store`),
   ...[...primaryTables, ...derivedTables].map((table) => `damaged row in ${table}`),
   ...moments.map((moment) => `damage while ${moment}`),
-  'old copy of the directory',
+  ...losses.map((loss) => `a broker lost its ${loss}`),
+  'start refused',
+  'compacted-log-outdated',
+  'log-damaged old copy of a compacted segment',
   'batch with a single copy',
   'no whole replica',
   'power lost during a repair',
@@ -36,6 +50,9 @@ export const damageGoals: readonly string[] = [
 export async function simulateDamage(seed: number): Promise<RunResult> {
   const world = new World(seed);
   world.enablePreemption();
+  world.logListeners.push((_, fields) => {
+    if ('method' in fields && fields.method === 'replacement') world.reach('segments replaced');
+  });
   const random = world.random.fork('damage');
   const segmentBytes = () => choose(random, ['4096', '16384', '1048576']);
   const topics = {
@@ -61,8 +78,6 @@ export async function simulateDamage(seed: number): Promise<RunResult> {
     violation = caught instanceof Violation ? caught.message : formatError(caught);
   }
   const { trace, time, reached } = world;
-  if (trace.tail.some((line) => line.includes('"method":"replacement"')))
-    world.reach('segments replaced');
   const totals = { events: time.executedCount, virtualMs: time.now(), acknowledged };
   return {
     seed,
@@ -81,6 +96,8 @@ class DamageRun {
   /** Each broker's storage in the first round. */
   #first: ReadonlyMap<SimNode, MachineStorage> = new Map();
   #records = 0;
+  /** The offset that each group has committed, or undefined if it was deleted. */
+  readonly #offsets = new Map<string, bigint | undefined>();
 
   constructor(scene: DamageScene, random: SeededRandom) {
     this.#scene = scene;
@@ -103,14 +120,14 @@ class DamageRun {
     world.reach(`damage while ${moment}`);
     const losesPower = this.#random.below(2) === 0;
     const isStopped = moment !== 'running';
-    const loser =
-      isStopped && this.#random.below(2) === 0 ? choose(this.#random, brokers) : undefined;
+    const loser = isStopped && this.#random.below(3) > 0 ? this.#chooseLoser(earlier) : undefined;
     this.#damageSegments(earlier, loser, moment === 'crashed' || losesPower);
-    if (isStopped) await this.#damageRows(earlier, loser);
-    if (loser !== undefined) this.#damageStorage(loser, earlier.get(loser));
-    for (const node of brokers) node.start();
+    if (isStopped) for (const [node, old] of earlier) await this.#damageAndStart(node, old, loser);
     if (losesPower) await this.#losePowerDuringRepair();
+    // An old copy of a segment looks valid from outside, so give the scrubber time to find it.
+    await scene.time.advance(5_000);
     await scene.expectRepaired(120_000);
+    await this.#expectOffsets();
     await this.#write(2);
     await scene.expectRepaired();
     await scene.expectRecords();
@@ -168,73 +185,123 @@ class DamageRun {
       else await this.#scene.transact(topic, outcome, ...records);
     }
     for (let left = 3; left > 0; left--) await this.#scene.sendToAll(record());
+    await this.#changeGroup(`g${random.below(3)}`);
     // Lets the last marker arrive.
     await this.#scene.time.advance(100);
   }
 
+  async #changeGroup(group: string): Promise<void> {
+    const { client, run } = this.#scene;
+    const isDeleted = this.#offsets.get(group) !== undefined && this.#random.below(2) === 0;
+    if (isDeleted) await run(client.groups.delete(group));
+    const steps = isDeleted
+      ? []
+      : await run(client.groups.reset(group, { topic: 'a', to: 'latest' }));
+    this.#offsets.set(group, steps[0]?.to);
+  }
+
+  async #expectOffsets(): Promise<void> {
+    const { client, run } = this.#scene;
+    for (const [group, expected] of this.#offsets) {
+      const [step] = await run(
+        client.groups.reset(group, { topic: 'a', to: 'latest', dryRun: true }),
+      );
+      if (step?.from !== expected)
+        throw new Violation('offsets', `group ${group} is at ${step?.from}, not ${expected}`);
+    }
+  }
+
+  /** Chooses the broker that loses storage, and rolls its directory back if that is the loss. */
+  #chooseLoser(earlier: ReadonlyMap<SimNode, MachineStorage>): Loser {
+    const [{ world, brokers }, random] = [this.#scene, this.#random];
+    const [node, loss] = [choose(random, brokers), choose(random, losses)];
+    // The controller cannot tell a copy from the last moments of the same process from the original.
+    const copies = loss === 'recent past' ? earlier : this.#first;
+    if (loss.endsWith('past')) node.loseDisk(copyStorage(copies.get(node) ?? node));
+    world.reach(`a broker lost its ${loss}`);
+    return { node, loss };
+  }
+
   /**
-   * One broker at most loses storage: it may lose the end of its logs, its metadata, journal or recent past,
-   * and its copies do not count. Damage to the others is undone if it goes beyond the guarantee.
+   * Damage is undone if it goes beyond the guarantee: if it takes a batch's last copy, or the last whole
+   * replica of a compacted log, or if recovery would find that a second broker has lost the end of a log.
    */
   #damageSegments(
     earlier: ReadonlyMap<SimNode, MachineStorage>,
-    loser: SimNode | undefined,
+    loser: Loser | undefined,
     meetsRecovery: boolean,
   ): void {
     const [scene, random] = [this.#scene, this.#random];
     const { world, brokers } = scene;
-    const counted = brokers.filter((node) => node !== loser);
     for (const { topic } of scene.cluster.partitions()) {
-      const copies = new CopyCounter(scene, topic.name, counted);
+      const { compacts } = topic.settings;
+      const copies = new CopyCounter(scene, topic.name, loser);
       const isCovered = (): boolean =>
-        (topic.settings.compacts
-          ? copies.wholeNodes().length > 0
-          : ![...copies.count().values()].includes(0)) &&
+        (compacts ? copies.wholeNodes().length > 0 : ![...copies.count().values()].includes(0)) &&
         (!meetsRecovery || copies.hasAllEnds());
+      const kind = compacts ? 'a compacted segment' : 'a segment';
+      const place = topic.name.startsWith('__') ? 'an internal topic' : kind;
       for (let left = random.below(8); left > 0; left--) {
         const node = choose(random, brokers);
         const paths = filesIn(node.disk, scene.folder(topic.name));
-        // An old copy of a compacted segment can be valid, and no checksum would reveal it.
-        const old = topic.settings.compacts ? undefined : earlier.get(node);
-        this.#damageFile(node, { paths, old, place: 'a segment' }, isCovered);
+        this.#damageFile(node, { paths, old: earlier.get(node), place }, isCovered);
       }
-      if (!topic.settings.compacts && [...copies.count().values()].includes(1))
+      if (!compacts && [...copies.count().values()].includes(1))
         world.reach('batch with a single copy');
       if (copies.wholeNodes().length === 0) world.reach('no whole replica');
     }
   }
 
-  async #damageRows(
-    earlier: ReadonlyMap<SimNode, MachineStorage>,
-    loser: SimNode | undefined,
+  /**
+   * Damages a stopped broker's other files. It may then refuse to start, with an error that names the
+   * file and the guide. In that case it is started with the files that it had before.
+   */
+  async #damageAndStart(
+    node: SimNode,
+    old: MachineStorage,
+    loser: Loser | undefined,
   ): Promise<void> {
-    const [{ world, run }, random] = [this.#scene, this.#random];
-    for (const [node, old] of earlier)
-      for (let left = random.below(3); left > 0; left--) {
-        const table = choose(random, node === loser ? primaryTables : derivedTables);
-        const kind = await run(damageRow(world, { table, now: node, earlier: old }, random));
-        if (kind === undefined) continue;
-        world.note(`n${node.id} ${kind} ${table}`);
-        for (const situation of [`${kind} in a store`, `damaged row in ${table}`])
-          world.reach(situation);
-      }
+    const [{ world, time }, random] = [this.#scene, this.#random];
+    const loss = node === loser?.node ? loser.loss : undefined;
+    if (loss === 'journal') {
+      const paths = filesIn(node.disk, '/data/journal', /journal$/);
+      this.#damageFile(node, { paths, old, place: 'the journal' }, () => true);
+    }
+    const before = copyStorage(node);
+    await this.#damageRows(node, old, loss === 'metadata' ? primaryTables : derivedTables);
+    if (random.below(2) === 0) {
+      const paths = filesIn(node.disk, '/data', /./);
+      this.#damageFile(node, { paths, old, place: 'a small file' }, () => true);
+    }
+    node.start();
+    await time.runUntil(() => node.running !== undefined || node.failure !== undefined, 30_000);
+    if (node.failure === undefined) return;
+    if (!/\/data\/[a-z].*docs\/operations\//.test(node.failure))
+      throw new Violation('refusal', `node ${node.id} names no file or no fix: ${node.failure}`);
+    world.reach('start refused');
+    node.loseDisk(before);
+    node.start();
   }
 
-  #damageStorage(loser: SimNode, old: MachineStorage | undefined): void {
-    const [{ world }, random] = [this.#scene, this.#random];
-    // The controller cannot tell a copy from the last moments of the same process from the original.
-    const isNoticed = loser.starts > 1;
-    if (!isNoticed || random.below(4) > 0) {
-      const paths = filesIn(loser.disk, '/data/journal', /journal$/);
-      return this.#damageFile(loser, { paths, old, place: 'the journal' }, () => true);
+  async #damageRows(node: SimNode, old: MachineStorage, tables: readonly string[]): Promise<void> {
+    const [{ world, run }, random] = [this.#scene, this.#random];
+    for (let left = random.below(3); left > 0; left--) {
+      const table = choose(random, tables);
+      const kind = await run(damageRow(world, { table, now: node, earlier: old }, random));
+      if (kind === undefined) continue;
+      world.note(`n${node.id} ${kind} ${table}`);
+      for (const situation of [`${kind} in a store`, `damaged row in ${table}`])
+        world.reach(situation);
     }
-    world.reach('old copy of the directory');
-    loser.loseDisk(copyStorage(this.#first.get(loser) ?? loser));
   }
 
   #damageFile(
     { id, disk }: SimNode,
-    target: { paths: readonly string[]; old: MachineStorage | undefined; place: string },
+    target: {
+      paths: readonly string[];
+      old: MachineStorage | undefined;
+      place: (typeof places)[number];
+    },
     isCovered: () => boolean,
   ): void {
     const [scene, random] = [this.#scene, this.#random];
@@ -252,6 +319,7 @@ class DamageRun {
     if (kind === 'deleted file') fileFaults[kind]({ disk, path, earlier, others, random });
     scene.world.note(`n${id} ${kind} ${path}`);
     scene.world.reach(`${kind} in ${target.place}`);
+    if (target.place === 'a small file') scene.world.reach(`damage to ${path}`);
   }
 
   /** Cuts a broker's power a few disk operations after it has first changed a damaged log. */
