@@ -56,6 +56,8 @@ export class FollowerFeed implements SlotFeed {
   readonly #options: FollowerFeedOptions;
   readonly #slots = new Map<number, FeedSlot>();
   readonly #byReplica = new Map<Replica, FeedSlot>();
+  /** Where each log's last read failed. A follower retries many times a second until it is repaired. */
+  readonly #failedReads = new WeakMap<Replica, number>();
   readonly #scheduler = new FeedScheduler();
   readonly #responses: WireOpenResponse[] = [];
   readonly #schedule: () => void;
@@ -273,10 +275,12 @@ export class FollowerFeed implements SlotFeed {
         slot.endDiskRead(from, undefined);
         this.#scheduler.onReadFinished(slot);
         const message = 'Could not read the log for a follower; it will reopen its stream.';
-        this.#options.logger.error('feed-read-failed', message, {
-          follower: this.follower,
-          error,
-        });
+        if (this.#failedReads.get(slot.replica) !== from)
+          this.#options.logger.error('feed-read-failed', message, {
+            follower: this.follower,
+            error,
+          });
+        this.#failedReads.set(slot.replica, from);
         this.#rejectIfCurrent(slot);
       },
     );
