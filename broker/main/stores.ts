@@ -55,6 +55,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
     expiryTime: () => options.time.confirmed(),
     logger,
     meta,
+    isMetaUnchecked: !meta.hasChecksums,
     index,
     limits: {
       reserveBytes: config.diskReserveBytes,

@@ -47,6 +47,8 @@ export interface StorageOptions {
   /** The current time for retention and compaction. Defaults to the wall clock. */
   readonly expiryTime?: () => number;
   readonly logger: Logger;
+  /** Set if no checksums vouch for `meta`, so that its rows may be stale even after a clean shutdown. */
+  readonly isMetaUnchecked?: boolean;
   /** A `synced` store with the tables `logTables`. */
   readonly meta: KeyValueStore;
   /** An `unsynced` store with the tables `indexTables`. Closed on shutdown or failed startup. */

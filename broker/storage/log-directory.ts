@@ -45,23 +45,25 @@ export class LogDirectory {
   readonly #scrubber: LogScrubber;
   /** Tasks that `close` waits for, each with the throttle that stops it early. */
   readonly #backgroundTasks = new Map<Promise<unknown>, TokenBucket | undefined>();
-  #quarantined = 0;
+  #quarantined: number;
   #isClosed = false;
 
-  private constructor(options: StorageOptions, { context, recovered }: StartedStorage) {
+  private constructor(
+    options: StorageOptions,
+    { context, recovered, quarantined }: StartedStorage,
+  ) {
     this.#options = options;
     this.#context = context;
     this.#checkpointer = new Checkpointer(context);
     this.#compactor = new LogCompactor(context);
     this.#scrubber = new LogScrubber(context);
     this.recovered = recovered;
+    this.#quarantined = quarantined;
   }
 
   /** Opens the directory and runs crash recovery where needed. */
   static async open(options: StorageOptions): Promise<LogDirectory> {
-    const directory = new LogDirectory(options, await startStorage(options));
-    await directory.countQuarantined();
-    return directory;
+    return new LogDirectory(options, await startStorage(options));
   }
 
   get limits(): LogLimits {
@@ -198,7 +200,7 @@ export class LogDirectory {
     return this.#quarantined;
   }
 
-  /** Counts the logs in `quarantine/`, which an operator may delete. A failure keeps the old number. */
+  /** Counts them again, since an operator may have deleted some. Keeps the number if that fails. */
   async countQuarantined(): Promise<void> {
     const { fs, path } = this.#options.directory;
     const names = await listQuarantine(fs, path).catch(() => undefined);

@@ -19,7 +19,6 @@ import type {
   KeyValueEntry,
   KeyValueStore,
 } from '../../proto/runtime/key-value.ts';
-import { ChecksummedStore } from './checksummed-store.ts';
 import type { ProducerSnapshot } from './core/producer-state.ts';
 import type { AbortedTransaction } from './core/transaction-index.ts';
 import type { IoWatchdog } from './flush/io-watchdog.ts';
@@ -231,10 +230,6 @@ export class LogStore {
     return this.#hasEveryLog;
   }
 
-  get hasChecksums(): boolean {
-    return this.#store instanceof ChecksummedStore && this.#store.hasChecksums;
-  }
-
   commit(changes: LogChanges): Promise<void> {
     this.#inventory += changes.inventoryChange;
     // A mismatch is evidence, and must outlast crashes until `commitLostLogs` has acted on it.
@@ -373,7 +368,7 @@ export class LogStore {
    * before the level is known, but the store gets its checksums at the same one.
    */
   repairsBatches(): boolean {
-    return this.hasChecksums;
+    return 'hasChecksums' in this.#store && this.#store.hasChecksums === true;
   }
 
   journalFloor(): number {

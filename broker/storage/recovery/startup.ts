@@ -35,6 +35,8 @@ const maxConcurrentStats = 32;
 export interface StartedStorage {
   readonly context: LogContext;
   readonly recovered: readonly RecoveryReport[];
+  /** The number of logs in `quarantine/`. */
+  readonly quarantined: number;
 }
 
 export async function startStorage(options: StorageOptions): Promise<StartedStorage> {
@@ -91,7 +93,7 @@ async function start(options: StorageOptions, base: BaseContext): Promise<Starte
   context.journal.beginAt(floor);
   for (const file of redo.unreadablePaths) await fs.remove(file);
   if (redo.unreadablePaths.length > 0) await fs.syncDirectory(`${path}/journal`);
-  return { context, recovered };
+  return { context, recovered, quarantined: (await listQuarantine(fs, path)).length };
 }
 
 /**
@@ -146,13 +148,12 @@ async function findLogsWithoutFolder(
  * lost, and loading it would delete them.
  */
 async function adoptUnknownFiles(
-  { directory, logger }: StorageOptions,
+  { directory, logger, isMetaUnchecked }: StorageOptions,
   store: LogStore,
   folders: ReadonlySet<string>,
 ): Promise<void> {
   const { fs, path } = directory;
-  // After a clean shutdown, checksums show that no active flag was lost.
-  const mayBeStale = directory.cleanShutdown === undefined || !store.hasChecksums;
+  const mayBeStale = directory.cleanShutdown === undefined || isMetaUnchecked === true;
   const active = new Set(store.activeKeys().map(logName));
   const removed = new Set(store.pendingRemovals().map(logName));
   const changes = new LogChanges();
@@ -183,7 +184,6 @@ async function extendsPast(fs: FileSystem, folder: string, end: LogPosition): Pr
 /**
  * Marks active logs as damaged if their folder is missing or their files end below the checkpoint
  * end. This must precede the journal redo, which would restore a file's length and hide the hole.
- * Returns those that may have lost their end.
  */
 async function markShortLogs(
   { fs, path }: DataDirectory,
