@@ -24,7 +24,7 @@ import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import { coordinatorPartition } from '../../cluster/metadata-source.ts';
-import { ProducerAdmission } from './core/producer-admission.ts';
+import { ProducerAdmission, type RecordStatus } from './core/producer-admission.ts';
 import {
   type Participant,
   type ProducerIdentity,
@@ -41,6 +41,8 @@ export interface ParticipantGuardOptions {
   readonly hosts: ParticipantHosts;
   readonly calls: BrokerCalls;
   readonly image: () => MetadataImage;
+  /** The participant may now hold a write that no coordinator has recorded. */
+  readonly onVerificationFailed: () => void;
 }
 
 /** The transaction that a write claims to belong to. */
@@ -108,6 +110,13 @@ export class ParticipantGuard {
     await (isAdmitted ? this.#recordings.get(admission) : this.#record(slot, participant, claim));
     // Until now no coordinator claimed the writes, so the hanging resolver may have aborted them.
     if (!stillHolds(this.#slot(participant, claim), slot, writes)) throw overtaken();
+  }
+
+  /** Writes that cannot have been admitted early were recorded before they were accepted. */
+  statusOf(participant: Participant, writer: ProducerIdentity): RecordStatus {
+    return this.#admitsEarly(participant)
+      ? this.#slot(participant, writer).admission.statusOf(writer)
+      : 'recorded';
   }
 
   /** Asks the coordinator of one `__transactions` partition about a participant's writes. */
@@ -201,7 +210,13 @@ export class ParticipantGuard {
     } finally {
       admission.endVerification(claim, number);
       save();
+      if (number === undefined) this.#options.onVerificationFailed();
     }
+  }
+
+  /** A queue's markers are stored in another partition, so its leader's election does not order them. */
+  #admitsEarly({ kind }: Participant): boolean {
+    return kind !== 'queue' && hasLevel2(this.#options.image().featureLevel);
   }
 
   /** Resolves once the participant is recorded, or earlier if a preview admits the transaction. */
@@ -209,8 +224,7 @@ export class ParticipantGuard {
     const { image, nodeId } = this.#options;
     const topic = topicNamed(image(), transactionsTopic);
     const coordinator = topic?.partitions.get(coordinatorPartition(claim.transactionalId, topic));
-    // A queue's markers are stored in another partition, so its leader's election does not order them.
-    if (!hasLevel2(image().featureLevel) || participant.kind === 'queue' || !coordinator)
+    if (!this.#admitsEarly(participant) || !coordinator)
       return this.#record(slot, participant, claim);
     const markerEpoch = this.#markerEpochs.get(coordinator.partition) ?? 0;
     const trustedEpoch = Math.max(coordinator.leaderEpoch, markerEpoch);

@@ -16,7 +16,6 @@ import {
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
 import { limits } from '../../../proto/model/limits.ts';
-import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { ControllerClient } from '../../cluster/controller-client.ts';
 import { coordinatorPartition } from '../../cluster/metadata-source.ts';
@@ -28,7 +27,7 @@ import {
   internalTopic,
 } from '../runtime/coordinator-runtime.ts';
 import { isEnding, isUnfinished, type Participant, toListing } from './core/transaction-state.ts';
-import { HangingResolver } from './hanging-resolver.ts';
+import { HangingResolver, type Resolution } from './hanging-resolver.ts';
 import { participantOf, transactionCallTimeoutMs } from './methods.ts';
 import { ParticipantGuard } from './participant-guard.ts';
 import type { ParticipantHosts } from './participant-host.ts';
@@ -86,7 +85,10 @@ export class TransactionCoordinators {
     this.#options = options;
     this.maxTimeoutMs = options.maxTimeoutMs;
     this.#producerIds = new ProducerIdAllocator(options.controller);
-    this.guard = new ParticipantGuard(options);
+    this.guard = new ParticipantGuard({
+      ...options,
+      onVerificationFailed: () => this.#resolver?.hurry(),
+    });
     this.runtime = new CoordinatorRuntime(
       {
         topic,
@@ -98,6 +100,7 @@ export class TransactionCoordinators {
     );
     this.#unwatchImage = options.watchImage(() => {
       this.#resolver ??= this.#startResolver();
+      this.#resolver?.hurry();
     });
     options.calls.handle(brokerMethods.verifyTransaction, async (request) => {
       const id = request.transactionalId;
@@ -224,21 +227,33 @@ export class TransactionCoordinators {
       guard: this.guard,
       intervalMs: hangingCheckMs,
       coordinators: [...partitions.keys()],
-      onResolved: (participant, marker) => this.#reportHanging(participant, marker),
+      onResolved: (resolution) => this.#report(resolution),
     });
   }
 
-  #reportHanging(
-    { kind, key }: Participant,
-    { producerId, producerEpoch, outcome }: TransactionMarker,
-  ): void {
+  /** Whether an unclean election may have lost the participant's marker or a coordinator's record. */
+  #mayHaveLostData({ kind, key }: Participant): boolean {
+    const image = this.#options.image();
+    const id = this.#options.hosts[kind].locate(key);
+    const own = id && image.topics.get(id.topicId)?.partitions.get(id.partition);
+    const coordinators = topicNamed(image, transactionsTopic)?.partitions.values() ?? [];
+    return [own, ...coordinators].some((state) => state?.uncleanEpoch !== undefined);
+  }
+
+  #report({ participant, marker, wasRecorded }: Resolution): void {
     const { hosts, logger, controller } = this.#options;
     const report = {
-      subject: hosts[kind].describe(key),
-      producerId,
-      producerEpoch,
-      isCommit: outcome === 'commit',
+      subject: hosts[participant.kind].describe(participant.key),
+      producerId: marker.producerId,
+      producerEpoch: marker.producerEpoch,
+      isCommit: marker.outcome === 'commit',
     };
+    if (!wasRecorded && !report.isCommit && !this.#mayHaveLostData(participant))
+      return logger.info(
+        'unrecorded-write-aborted',
+        'Aborted an unacknowledged transactional write that no coordinator has recorded.',
+        report,
+      );
     this.#counters.hanging++;
     logger.warn(
       'transaction-resolved',

@@ -205,4 +205,28 @@ export const transactionMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'transaction/ignore-failed-verification',
+    rule: 'L11',
+    breaks: 'A write whose verification has failed blocks readers until the next regular sweep.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/participant-guard.ts',
+        find: 'if (number === undefined) this.#options.onVerificationFailed();',
+        replace: '',
+      },
+    ],
+  },
+  {
+    name: 'transaction/wait-for-inherited-write',
+    rule: 'L11',
+    breaks: 'A new leader treats an unrecorded write like that of a healthy transaction.',
+    patches: [
+      {
+        file: 'broker/coordinator/transaction/hanging-resolver.ts',
+        find: "status !== 'unknown' &&",
+        replace: '',
+      },
+    ],
+  },
 ];

@@ -1,6 +1,5 @@
 /**
- * Checks that the hanging resolver ends nothing that a coordinator was responsible for (L11). Unless
- * data is lost, it may only abort writes that were admitted early and never recorded (S110).
+ * Checks that a write which is aborted as unrecorded, and so raises no alert, really was (L11, S110).
  */
 
 import { participantPartition } from '../../../broker/coordinator/transaction/participant-host.ts';
@@ -26,7 +25,7 @@ export class HangingWriteChecker implements Checker {
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
     cluster.world.logListeners.push((event, fields) => {
-      if (event === 'transaction-resolved')
+      if (event === 'unrecorded-write-aborted')
         this.#onResolved(fields as ReportHangingTransactionRequest);
     });
   }

@@ -11,8 +11,8 @@ import { ScriptedProducer } from './scripted-producer.ts';
 import { placementOf, startTransactionCluster } from './transaction-cluster.ts';
 
 const id = 'writer';
-/** Long enough for the hanging resolver to end unclaimed writes. */
-const resolverMs = 16_000;
+/** Long enough for a broker to return, and for the hanging resolver to get every coordinator's answer. */
+const resolverMs = 2_000;
 
 /** Six brokers: three hold the coordinator's log, and the others hold topic `t` and lead `group`. */
 async function setUp(transactionVersion: 1 | 2 = 2) {
@@ -43,10 +43,13 @@ async function setUp(transactionVersion: 1 | 2 = 2) {
     for (const node of nodes) node.kill();
     await time.advance(1_500);
   };
-  /** The participant's broker returns, because the hanging resolver needs every coordinator. */
+  /** Until the returned function is called, a coordinator lacks its min ISR and holds up the resolver. */
   const killWithCoordinator = async (participant: SimNode) => {
     await kill(coordinator, participant);
-    participant.start();
+    return async () => {
+      participant.start();
+      await time.advance(resolverMs);
+    };
   };
   const logEnd = (topic: string, select: number | string) => {
     const { leader = 0, partition } = placementOf(cluster, topic, select);
@@ -74,17 +77,23 @@ async function setUp(transactionVersion: 1 | 2 = 2) {
   /** Leaves a record in `t` of which no coordinator and no leader knows the transactional ID. */
   const leaveUnrecordedWrite = async () => {
     await startUnrecorded(() => producer.write('t', 'unrecorded'));
-    await killWithCoordinator(leaderOf('t', 0));
+    const recover = await killWithCoordinator(leaderOf('t', 0));
     deepStrictEqual(logEnd('t', 0), 1);
+    return recover;
   };
   const expectOutput = async (rule: string, values: string[], topic = 't') => {
     const actual = await scenario.output(topic);
     deepStrictEqual(actual, values, `${rule} read [${actual.join()}], not [${values.join()}]`);
   };
+  /** Checks that committed readers get past an unrecorded write to `t`, and that no alert was raised. */
+  const expectQuietAbort = async () => {
+    await expectOutput('L11', ['plain']);
+    ok(!world.reached.has('transaction-resolved'), 'L11 a transaction was reported as hanging');
+  };
   return {
     ...scenario,
     ...{ coordinator, group, producer, cutFollowers, kill, killWithCoordinator, logEnd, offsets },
-    ...{ startUnrecorded, leaveUnrecordedWrite, expectReply, expectOutput },
+    ...{ startUnrecorded, leaveUnrecordedWrite, expectReply, expectOutput, expectQuietAbort },
   };
 }
 
@@ -120,14 +129,14 @@ export const transactionFailovers = {
 
   async 'a write that is aborted while its partition is being recorded is not acknowledged'() {
     const scene = await setUp();
-    const { producer, time, run, logEnd } = scene;
-    await scene.leaveUnrecordedWrite();
-    scene.cluster.network.set({ between: ['nodes', 'nodes'], roundTrip: 100 });
-    // The coordinator writes a proof of its leadership when the hanging resolver asks it.
-    const before = logEnd(transactionsTopic, id);
-    await time.runUntil(() => logEnd(transactionsTopic, id) > before, resolverMs);
-    const reply = await run(producer.write('t', 'unrecorded'));
-    ok(reply !== 'NONE', 'S110 an aborted write was acknowledged');
+    const { producer, world, run } = scene;
+    const recover = await scene.leaveUnrecordedWrite();
+    // This coordinator has already told the hanging resolver that it does not know the write.
+    scene.cutFollowers(transactionsTopic, id);
+    const reply = producer.write('t', 'unrecorded');
+    await recover();
+    world.network.healAll();
+    ok((await run(reply)) !== 'NONE', 'S110 an aborted write was acknowledged');
     await scene.expectReply(producer.write('t', 'unrecorded'), 'UNKNOWN_PRODUCER_ID');
     await scene.expectReply(producer.end('abort'));
     await scene.expectReply(producer.write('t', 'next'));
@@ -136,12 +145,12 @@ export const transactionFailovers = {
   },
 
   async 'an unrecorded write does not take on the outcome of the next transaction'() {
-    const { producer, time, expectReply, expectOutput, leaveUnrecordedWrite } = await setUp();
-    await leaveUnrecordedWrite();
+    const { producer, expectReply, expectOutput, leaveUnrecordedWrite } = await setUp();
+    const recover = await leaveUnrecordedWrite();
     await expectReply(producer.end('abort'));
     await expectReply(producer.addPartitions('t'));
     await expectReply(producer.end('commit'));
-    await time.advance(resolverMs);
+    await recover();
     await expectReply(producer.write('t', 'next'));
     await expectReply(producer.end('commit'));
     await expectOutput('S111', ['next']);
@@ -151,11 +160,11 @@ export const transactionFailovers = {
     const scene = await setUp();
     const { producer, group, time, run, expectReply } = scene;
     await scene.startUnrecorded(() => producer.commitOffset(group, 'in', 0));
-    await scene.killWithCoordinator(scene.leaderOf(groupsTopic, group));
+    const recover = await scene.killWithCoordinator(scene.leaderOf(groupsTopic, group));
     await expectReply(producer.end('abort'));
     const reply = await run(producer.commitOffset(group, 'in', 1));
     ok(reply !== 'NONE', 'S111 the offsets of two transactions are pending together');
-    await time.advance(resolverMs);
+    await recover();
     await expectReply(producer.commitOffset(group, 'in', 1));
     await expectReply(producer.end('commit'));
     await time.advance(100);
@@ -229,5 +238,28 @@ export const transactionFailovers = {
       [1, -1],
       'S112 offsets were accepted after their marker',
     );
+  },
+
+  async 'an unrecorded write is aborted as soon as its verification fails'() {
+    const scene = await setUp();
+    const { producer, cluster, time, run } = scene;
+    const { reply } = await scene.startUnrecorded(() => producer.write('t', 'unrecorded'));
+    await run(scene.client.producer().send({ topic: 't', value: 'plain' }));
+    // The next coordinator hears from the producer before it hears from the partition's leader.
+    cluster.network.cut(scene.leaderOf('t', 0).id, placementOf(cluster, transactionsTopic, id).isr);
+    await scene.kill(scene.coordinator);
+    await scene.expectReply(producer.end('abort'));
+    await time.advance(2_000);
+    cluster.network.healAll();
+    ok((await run(reply)) !== 'NONE', 'S110 the write of an aborted transaction was acknowledged');
+    await scene.expectQuietAbort();
+  },
+
+  async 'a new leader aborts an unrecorded write at once'() {
+    const { client, run, leaveUnrecordedWrite, expectQuietAbort } = await setUp();
+    const recover = await leaveUnrecordedWrite();
+    await run(client.producer().send({ topic: 't', value: 'plain' }));
+    await recover();
+    await expectQuietAbort();
   },
 };

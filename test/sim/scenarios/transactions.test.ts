@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { encodeTransactionRecord } from '../../../broker/coordinator/transaction/record-codec.ts';
 import type { TransformHandler } from '../../../client/consumer/transform.ts';
 import type { Producer } from '../../../client/producer/producer.ts';
 import type { SendBatchOptions } from '../../../client/producer/producer-options.ts';
@@ -8,8 +9,13 @@ import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
+import { ScriptedProducer } from './scripted-producer.ts';
 import { createScraper } from './setup.ts';
-import { startTransactionCluster, type TransactionCluster } from './transaction-cluster.ts';
+import {
+  placementOf,
+  startTransactionCluster,
+  type TransactionCluster,
+} from './transaction-cluster.ts';
 
 const spread = (...values: string[]) =>
   values.map((value, index) => ({ topic: 'out', partition: index % 3, value }));
@@ -303,19 +309,23 @@ describe('a hanging transaction', () => {
     const scenario = await startTransactionCluster();
     const { client, cluster, run, time, output, leaderOf } = scenario;
     const commit = await leaveOpen(scenario, client.producer(), 'slow');
-    // Bypasses verification, as if an unclean election had erased the coordinator's records.
+    const ids = ['a', 'b', 'c', 'd', 'e', 'f'];
+    const id = ids.find((each) => leaderOf(transactionsTopic, each) !== leaderOf('out', 0)) ?? '';
+    const orphan = new ScriptedProducer(cluster, id, 2);
+    expect([await run(orphan.init()), await run(orphan.write('out', 'orphan'))]).toEqual([
+      'NONE',
+      'NONE',
+    ]);
+    // The next coordinator loads this tombstone, as if an unclean election had erased the records.
     const builder = new BatchBuilder({ maxBytes: 1024 });
-    builder.append(time.clock.wall(), null, 'orphan');
-    const batch = builder.seal({
-      producerId: 999_999,
-      producerEpoch: 0,
-      baseSequence: 0,
-      isTransactional: true,
-    });
+    const { key } = encodeTransactionRecord({ transactionalId: id, state: undefined });
+    builder.append(time.clock.wall(), key, null);
+    const batch = builder.seal();
+    const coordinator = leaderOf(transactionsTopic, id);
     const replica = cluster.replica(
-      leaderOf('out', 0).id,
-      topicNamed(cluster.image, 'out')?.topicId ?? '',
-      0,
+      coordinator.id,
+      topicNamed(cluster.image, transactionsTopic)?.topicId ?? '',
+      placementOf(cluster, transactionsTopic, id).partition,
     );
     for (const header of batchHeaders(batch))
       replica?.produce(
@@ -324,6 +334,8 @@ describe('a hanging transaction', () => {
         { acks: 'none', deadlineMs: Number.POSITIVE_INFINITY, expectedOffset: undefined },
         () => undefined,
       );
+    await time.advance(100);
+    coordinator.kill();
 
     const resolved = async () => {
       for await (const event of client.admin.events({ follow: true }))

@@ -9,8 +9,9 @@
  * **Early admission.** A first write may be appended as soon as the coordinator has decided to add the
  * participant, so that both logs replicate at once. A coordinator's failover can lose that decision,
  * so the write is acknowledged only once the participant is *recorded* (rule S110). A producer commits
- * only what was acknowledged, so no commit relies on an unrecorded write. If it is never recorded,
- * the hanging resolver aborts it.
+ * only what was acknowledged, so no commit relies on an unrecorded write. If its verification fails,
+ * or a new leader inherits it, the hanging resolver asks about it at once, and aborts it unless a
+ * coordinator has recorded it (rule L11).
  *
  * **Overlap.** The next transaction can be admitted before this one's marker arrives. It has another
  * epoch, and neither its writes nor its marker may pass that marker (rule S111). So the unresolved
@@ -32,6 +33,9 @@ export interface MarkerOrder extends ProducerIdentity {
  * - `too-early`: the writes of an earlier transaction have to be resolved first.
  */
 export type MarkerVerdict = 'apply' | 'ignore' | 'confirm' | 'too-early';
+
+/** What a leader knows about the coordinator's record of some unresolved writes. */
+export type RecordStatus = 'recorded' | 'verifying' | 'unknown';
 
 /** Clients are authorized by transactional ID, so a write is admitted only under the one that was verified. */
 interface Writer {
@@ -62,6 +66,12 @@ export class ProducerAdmission {
       this.#admitted?.producerEpoch === producerEpoch &&
       this.#admitted.transactionalId === transactionalId
     );
+  }
+
+  statusOf({ producerEpoch }: ProducerIdentity): RecordStatus {
+    if (this.#admitted?.producerEpoch === producerEpoch && this.#admitted.isRecorded)
+      return 'recorded';
+    return this.#verifications > 0 ? 'verifying' : 'unknown';
   }
 
   beginVerification(): void {

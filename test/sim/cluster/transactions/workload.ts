@@ -56,12 +56,14 @@ export class TransactionWorkload {
 
   /** Waits until the healed cluster has finished every transaction, and checks the results. */
   async audit(): Promise<void> {
-    const { ledger } = this.#stage;
+    const { cluster, ledger } = this.#stage;
     const { events, copies } = transactionTopics;
     const checker = this.#checker;
     await this.#expect('L3', 'every transaction call returns', () => !this.#isProducing);
     await this.#expect('L11', 'every LSO reaches the high watermark', () => this.#isStable());
     if (checker === undefined) return;
+    if (cluster.world.reached.has('transaction-resolved'))
+      throw new Violation('L11', 'a transaction hung although no data was lost');
     checker.auditOutcomes(ledger);
     await this.#expect(
       'S30',
