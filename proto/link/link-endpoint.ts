@@ -2,9 +2,12 @@
  * Manages all peer links of one node. A peer link is a connection between two nodes that
  * multiplexes flow-controlled streams.
  *
- * A node opens streams only on links that it dialled, so two nodes may have one link in each
+ * A node opens streams only on links that it dialled, so two nodes may have links in each
  * direction and simultaneous dials need no tie-break. Streams to the node itself use an in-process
  * loopback.
+ *
+ * Records travel on a link of their own. On a thin network they fill the socket's buffers for many
+ * seconds, and a broker's lease would run out while its renewal waited behind them.
  *
  * Links are dialled on demand. The first redial after a stable link is immediate, so that a crashed
  * peer is detected quickly. Later attempts back off while opened streams wait. Callers can
@@ -39,6 +42,12 @@ import type { Wire, WireHandlers, WireListener, WireNetwork } from './wire.ts';
 
 const failureLogIntervalMs = 10_000;
 
+type Traffic = 'records' | 'control';
+
+function trafficOf(kind: LinkStreamKind): Traffic {
+  return kind === 'replication' || kind === 'forward' ? 'records' : 'control';
+}
+
 export interface LinkEndpointOptions {
   /** Fixed for the endpoint's lifetime. A node creates a new endpoint after joining a cluster. */
   readonly identity: PeerIdentity;
@@ -62,7 +71,7 @@ class Endpoint implements LinkEndpoint {
   readonly roundTrips = new PeerRoundTrips((incarnation) => this.#linkCounts.has(incarnation));
   readonly #options: LinkEndpointOptions;
   readonly #timings: LinkTimings;
-  readonly #dials: DialScheduler;
+  readonly #dials: Readonly<Record<Traffic, DialScheduler>>;
   /** For failures that repeat: port scanners, other clusters and unreachable peers. */
   readonly #failureLog: RateLimitedLogger;
   readonly #watchers: LinkWatcher[] = [];
@@ -70,7 +79,7 @@ class Endpoint implements LinkEndpoint {
   readonly #linkCounts = new Map<string, number>();
   readonly #loopback: WireNetwork;
   readonly #acceptors = new Map<LinkStreamKind, LinkAcceptor>();
-  /** Outbound links by `peerKey`, including those still waiting to be dialled. */
+  /** Outbound links by traffic and `peerKey`, including those still waiting to be dialled. */
   readonly #outbound = new Map<string, LinkSession>();
   readonly #sessions = new Set<LinkSession>();
   readonly #listeners: WireListener[] = [];
@@ -80,7 +89,8 @@ class Endpoint implements LinkEndpoint {
     this.#options = options;
     this.#timings = { ...defaultLinkTimings, ...options.timings };
     const { clock, random, logger, configuredPeers = [] } = options;
-    this.#dials = new DialScheduler(this.#timings, configuredPeers, clock, random);
+    const scheduler = () => new DialScheduler(this.#timings, configuredPeers, clock, random);
+    this.#dials = { records: scheduler(), control: scheduler() };
     this.#failureLog = new RateLimitedLogger(logger, clock, { windowMs: failureLogIntervalMs });
     this.#loopback = createLoopbackNetwork(clock, (wire) => this.#accept(wire));
   }
@@ -103,7 +113,7 @@ class Endpoint implements LinkEndpoint {
 
   open(to: PeerAddress, kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream {
     if (this.#isClosed) return this.#failedStream(handlers, 'local');
-    const session = this.#sessionTo(to);
+    const session = this.#sessionTo(to, trafficOf(kind));
     if (session.canOpenStream) return session.open(kind, handlers);
     this.#options.logger.warn(
       'link-streams-exhausted',
@@ -131,20 +141,21 @@ class Endpoint implements LinkEndpoint {
     return { send: () => false, consumed() {}, close() {} };
   }
 
-  #sessionTo(to: PeerAddress): LinkSession {
-    const key = peerKey(to);
+  #sessionTo(to: PeerAddress, traffic: Traffic): LinkSession {
+    const key = `${traffic} ${peerKey(to)}`;
+    const dials = this.#dials[traffic];
     const existing = this.#outbound.get(key);
     if (existing !== undefined) return existing;
     const session = this.#newSession(to, (down) => {
       this.#outbound.delete(key);
-      this.#dials.onLinkEnded(to, down.upMs);
+      dials.onLinkEnded(to, down.upMs);
     });
     this.#outbound.set(key, session);
-    this.#dials.schedule(to, () => {
+    dials.schedule(to, () => {
       if (session.isDown) return;
       const network =
         to.nodeId === this.#options.identity.nodeId ? this.#loopback : this.#options.network;
-      const address = this.#dials.nextAddress(to);
+      const address = dials.nextAddress(to);
       session.attachOutbound(network.dial(address, session), address === to);
     });
     return session;
@@ -171,7 +182,8 @@ class Endpoint implements LinkEndpoint {
       findAcceptor: (kind) => this.#acceptors.get(kind),
       onUp: ({ remote }, peer) => {
         this.#onLinkUp(peer, remote);
-        if (dialled === undefined) this.#dials.onInboundLink(peer);
+        if (dialled === undefined)
+          for (const dials of Object.values(this.#dials)) dials.onInboundLink(peer);
       },
       onRoundTrip: (peer, sampleMs) => {
         if (peer.nodeId !== identity.nodeId) this.roundTrips.record(peer, sampleMs);

@@ -194,9 +194,10 @@ export const limits = {
    */
   maxLinkFrameEntries: 5_000,
   /**
-   * Flow-control credit per link stream: bytes sent but not yet consumed by the receiver. It bounds
-   * memory, so it does not grow with distance. At least three quarters can be in flight, which is
-   * 150 MB/s at 80 ms and more than Linux's default socket buffers allow.
+   * Flow-control credit per link stream: bytes sent but not yet consumed by the receiver. It does
+   * not grow with distance, because it is the only bound on what each peer can make a node hold, and
+   * three quarters of it in flight is already three times what Linux's default socket buffers allow.
+   * That is 150 MB/s at 80 ms, and 40 MB/s at 300 ms.
    */
   linkStreamCreditBytes: 16 * MiB,
   /**

@@ -159,6 +159,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectResetsHarmless(module.threeVoters, 300, 12),
     (module) => module.expectMemberKeepsPartitions(300),
     (module) => module.expectSecondResetHarmless(140),
+    (module) => module.expectFullLinksHarmless(),
   ]),
   {
     name: 'lease',
@@ -320,7 +321,7 @@ export const harnesses: readonly Harness[] = [
   {
     name: 'transaction-failovers',
     areas: ['transaction'],
-    lastSeed: 10,
+    lastSeed: 12,
     load: loader<typeof TransactionFailovers>(
       'test/sim/scenarios/transaction-failovers.ts',
       (module, seed) => Object.values(module.transactionFailovers)[seed - 1]?.(),

@@ -78,4 +78,16 @@ export const distanceMutants: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: 'distance/heartbeats-behind-records',
+    rule: '6.8',
+    breaks: 'Heartbeats and Raft share a connection with replication.',
+    patches: [
+      {
+        file: 'proto/link/link-endpoint.ts',
+        find: "? 'records' : 'control'",
+        replace: "? 'control' : 'control'",
+      },
+    ],
+  },
 ];

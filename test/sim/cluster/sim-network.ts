@@ -10,12 +10,16 @@ export function connectHosts(world: World, base: MemoryDelay, network: Network):
   const { latencyMs, jitterMs } = base;
   const baseJitter = world.random.fork('rpc');
   const routeJitter = world.random.fork('route jitter');
-  const delayMs = (route: Route, bytes: number): number => {
+  const transmitMs = (route: Route, bytes: number): number => {
     const nowMs = world.time.now();
-    return route.transmit(bytes, nowMs) - nowMs + route.drawDelayMs(routeJitter);
+    return route.transmit(bytes, nowMs) - nowMs;
   };
+  const delayMs = (route: Route, bytes: number): number =>
+    transmitMs(route, bytes) + route.drawDelayMs(routeJitter);
   const peers: Distances = {
-    delayMs: (from, to, bytes) => delayMs(network.route(from, to), bytes),
+    delayMs: (from, to) => network.route(from, to).drawDelayMs(routeJitter),
+    isLimited: (from, to) => network.route(from, to).msPerByte > 0,
+    transmitMs: (from, to, bytes) => transmitMs(network.route(from, to), bytes),
     isCut: (from, to) => network.route(from, to).state.isCut,
   };
   const routeOf = (from: string, to: string): Route => network.route(hostOf(from), hostOf(to));

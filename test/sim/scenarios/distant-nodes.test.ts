@@ -4,6 +4,7 @@ import { RequestFields } from '../../../broker/console/request-fields.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import {
   expectDistantLogWins,
+  expectFullLinksHarmless,
   expectKillNoticed,
   expectMemberKeepsPartitions,
   expectResetsHarmless,
@@ -45,6 +46,8 @@ describe('a dead broker', () => {
 
 describe('a cluster with distant nodes', { tags: 'slow' }, () => {
   it('elects a distant replica that has the longest log', expectDistantLogWins);
+
+  it('keeps its leases and its controller while records fill thin links', expectFullLinksHarmless);
 
   it('transfers a busy partition through controllers that are 300 ms away', () =>
     expectTransferSucceeds(300));

@@ -89,6 +89,35 @@ export async function expectSecondResetHarmless(roundTripMs: number): Promise<vo
   strictEqual(fencings, 0, `6.8 two resets at ${roundTripMs} ms fenced a healthy broker`);
 }
 
+/** Every node leads a partition whose records take its links 10 seconds to copy. */
+export async function expectFullLinksHarmless(): Promise<void> {
+  const { world, cluster, client, run } = await startDistant(threeVoters, 20);
+  await run(client.admin.createTopic({ name: 't', partitions: 3, replicationFactor: 3 }));
+  await world.time.advance(2_000);
+  const observe = () => ['broker-fenced', 'quorum-campaign'].map((e) => world.reached.get(e) ?? 0);
+  const before = observe();
+  cluster.network.set({ between: ['nodes', 'nodes'], bandwidth: 100_000 });
+  const producer = client.producer({ acks: 'leader' });
+  const value = Buffer.alloc(1_000_000);
+  await run(
+    Promise.all([0, 1, 2].map((partition) => producer.send({ topic: 't', partition, value }))),
+  );
+  for (let second = 0; second < 15; second++) {
+    await world.time.advance(1_000);
+    const unready = cluster.nodes.filter((node) => node.running?.readiness.isReady !== true);
+    const writes = [0, 1, 2].map((partition) => producer.send({ topic: 't', partition }));
+    const startMs = world.time.now();
+    await run(Promise.all(writes));
+    const tookMs = world.time.now() - startMs;
+    ok(unready.length === 0 && tookMs < 100, `6.8 a lease ran out, and writes took ${tookMs} ms`);
+  }
+  await world.time.advance(1_000);
+  deepStrictEqual(observe(), before, '6.8 replication on a thin link harmed healthy nodes');
+  const { topic } = cluster.partitions().find((each) => each.topic.name === 't') ?? {};
+  for (const { id } of cluster.nodes)
+    strictEqual(cluster.replica(id, topic?.topicId ?? '', 0)?.logEndOffset, 16);
+}
+
 /** A killed process refuses connections, which ends its session without any wait. */
 export async function expectKillNoticed(roundTripMs: number): Promise<void> {
   const { cluster, isActive, timeUntil } = await startDistant(oneVoter, roundTripMs);

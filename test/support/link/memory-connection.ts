@@ -57,13 +57,18 @@ export class MemoryEnd implements Wire {
     if (this.#isClosed) return;
     const bytes = Buffer.concat(parts);
     this.#runOrDefer(() => {
-      this.#out.put({
-        bytes: bytes.length,
-        arrive: () => {
-          this.#peer?.arrived(bytes);
-          if (this.#handlers !== undefined) written();
-        },
-      });
+      const { packetBytes } = this.#out;
+      for (let at = 0; at === 0 || at < bytes.length; at += packetBytes) {
+        const packet = bytes.subarray(at, at + packetBytes);
+        const isLast = at + packetBytes >= bytes.length;
+        this.#out.put({
+          bytes: packet.length,
+          arrive: () => {
+            this.#peer?.arrived(packet);
+            if (isLast && this.#handlers !== undefined) written();
+          },
+        });
+      }
     });
   }
 
@@ -144,7 +149,10 @@ interface PipeItem {
 
 interface Route {
   /** Drawn once for each item. */
-  delayMs(bytes: number): number;
+  delayMs(): number;
+  isLimited(): boolean;
+  /** Takes bandwidth, and returns how long the bytes need to pass. */
+  transmitMs(bytes: number): number;
   isBlocked(item: PipeItem): boolean;
 }
 
@@ -155,7 +163,7 @@ interface Route {
 export class MemoryPipe {
   readonly #clock: Clock;
   readonly #route: Route;
-  #items: { readonly item: PipeItem; readonly dueAt: number }[] = [];
+  #items: { readonly item: PipeItem; dueAt: number; hasBandwidth?: boolean }[] = [];
   #timer: Timer | undefined;
 
   constructor(clock: Clock, route: Route) {
@@ -165,9 +173,14 @@ export class MemoryPipe {
 
   put(item: PipeItem): void {
     const last = this.#items.at(-1)?.dueAt ?? 0;
-    const dueAt = Math.max(last, this.#clock.now() + this.#route.delayMs(item.bytes ?? 0));
+    const dueAt = Math.max(last, this.#clock.now() + this.#route.delayMs());
     this.#items.push({ item, dueAt });
     this.pump();
+  }
+
+  /** Connections share a limited route packet by packet. Otherwise a write arrives in one piece. */
+  get packetBytes(): number {
+    return this.#route.isLimited() ? 8 * 1024 : Number.POSITIVE_INFINITY;
   }
 
   get length(): number {
@@ -196,6 +209,12 @@ export class MemoryPipe {
     const next = this.#items[0];
     if (next === undefined || next.dueAt > this.#clock.now()) return;
     if (this.#route.isBlocked(next.item)) return;
+    const waitMs = next.hasBandwidth ? 0 : this.#route.transmitMs(next.item.bytes ?? 0);
+    if (waitMs > 0) {
+      next.hasBandwidth = true;
+      next.dueAt = this.#clock.now() + waitMs;
+      return;
+    }
     this.#items.shift();
     next.item.arrive();
   }

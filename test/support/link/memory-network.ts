@@ -22,7 +22,9 @@ export interface MemoryDelay {
 
 /** What lies between two nodes, in addition to the delays and cuts that are set here. */
 export interface Distances {
-  delayMs(from: NodeId, to: NodeId, bytes: number): number;
+  delayMs(from: NodeId, to: NodeId): number;
+  isLimited(from: NodeId, to: NodeId): boolean;
+  transmitMs(from: NodeId, to: NodeId, bytes: number): number;
   isCut(from: NodeId, to: NodeId): boolean;
 }
 
@@ -214,11 +216,13 @@ export class MemoryNetwork {
   #pipe(from: NodeId, to: NodeId): MemoryPipe {
     const key = routeKey(from, to);
     return new MemoryPipe(this.#clock, {
-      delayMs: (bytes) => {
+      delayMs: () => {
         const { latencyMs, jitterMs } = this.#delays.get(key) ?? this.#delay;
-        const distanceMs = this.#distances?.delayMs(from, to, bytes) ?? 0;
+        const distanceMs = this.#distances?.delayMs(from, to) ?? 0;
         return latencyMs + (jitterMs * this.#random.below(1024)) / 1024 + distanceMs;
       },
+      isLimited: () => this.#distances?.isLimited(from, to) === true,
+      transmitMs: (bytes) => this.#distances?.transmitMs(from, to, bytes) ?? 0,
       isBlocked: (item) =>
         this.#cuts.has(key) ||
         this.#distances?.isCut(from, to) === true ||
