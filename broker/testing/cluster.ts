@@ -215,28 +215,42 @@ export class Cluster implements AsyncDisposable {
     faults.resume();
   }
 
-  /** Drops a node's client and peer connections, and rejects new ones. */
+  /** Cuts and resets a node's links to the other nodes, and refuses its clients. */
   isolate(id: number): void {
     const { outages, faults } = this.#requireRunning(id);
     outages.add('isolated');
-    faults.isolate(true);
+    this.network.cutBoth(id, 'nodes');
+    this.network.reset(id, 'nodes');
+    faults.refuseClients(true);
   }
 
   /** Reconnects an isolated node. */
   heal(id: number): void {
     const { outages, faults } = this.#requireRunning(id);
-    outages.delete('isolated');
-    faults.isolate(false);
+    if (!outages.delete('isolated')) return;
+    const others = this.#layout.nodes
+      .map((node) => node.id)
+      .filter((other) => !this.#nodes.get(other)?.outages.has('isolated'));
+    this.network.heal(id, others);
+    this.network.heal(others, id);
+    faults.refuseClients(false);
   }
 
-  /** Delays all incoming client and peer traffic of a node by `ms`. Pass 0 to remove the delay. */
+  /**
+   * Adds `ms` to the delay of every link to a node. Pass 0 to remove it. Clients have links only in
+   * a cluster that was started with a `network`.
+   */
   slow(id: number, ms: number): void {
     if (!Number.isFinite(ms) || ms < 0)
       throw new HighwaterError(
         'INVALID_REQUEST',
         `invalid delay ${ms}: expected a non-negative number of milliseconds`,
       );
-    this.#requireRunning(id).faults.slow(ms);
+    const hosted = this.#requireRunning(id);
+    for (const { from, to, state } of this.network.routes)
+      if (to === id && (from !== 'client' || this.network.hasClientLinks))
+        this.network.set({ from, to, delay: Math.max(0, state.delayMs + ms - hosted.slowedMs) });
+    hosted.slowedMs = ms;
   }
 
   /** Kills every node, including those still starting, and removes a temporary data directory. */
@@ -279,6 +293,8 @@ export class Cluster implements AsyncDisposable {
     else this.#failures.set(id, failure);
     const entry = this.#nodes.get(id);
     if (entry === undefined) return;
+    this.heal(id);
+    if (entry.slowedMs > 0) this.slow(id, 0);
     this.#nodes.delete(id);
     entry.faults.beforeKill();
     await entry.node.kill();
@@ -295,7 +311,7 @@ export class Cluster implements AsyncDisposable {
     });
     const { runtime, faults } = createFaultyRuntime(config, this.network);
     const running = await startNode(config, runtime, this.#stop.signal);
-    this.#nodes.set(node.id, { node: running, faults, outages: new Set() });
+    this.#nodes.set(node.id, { node: running, faults, outages: new Set(), slowedMs: 0 });
     void running.failed.then((cause) =>
       this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),
     );
@@ -339,6 +355,7 @@ interface HostedNode {
   readonly faults: FaultInjector;
   /** The faults that currently keep the node from serving. */
   readonly outages: Set<'paused' | 'isolated'>;
+  slowedMs: number;
 }
 
 /** Starts a cluster for a test: `await using cluster = await startCluster({ nodes: 3 })`. */

@@ -92,6 +92,16 @@ describe('test cluster fault injection', () => {
     await expectAllSent();
   });
 
+  it('slow() and isolate() change the links of the network, until a restart', async () => {
+    const link = () => cluster.network.route(1, 3).state;
+    cluster.network.set({ from: 1, to: 3, delay: 1 });
+    cluster.slow(3, 5);
+    cluster.isolate(3);
+    expect(link()).toMatchObject({ delayMs: 6, isCut: true });
+    await cluster.restart(3);
+    expect(link()).toMatchObject({ delayMs: 1, isCut: false });
+  });
+
   it('an unknown node ID or a negative delay is rejected with its value', async () => {
     expect(() => cluster.isolate(4)).toThrow(/no node 4/);
     expect(() => cluster.slow(1, -1)).toThrow(/-1/);
@@ -102,7 +112,11 @@ describe('test cluster fault injection', () => {
     const folder = await mkdtemp(join(tmpdir(), 'highwater-tokens-'));
     const tokens = join(folder, 'tokens');
     await writeFile(tokens, 's3cret anna admin\n');
-    await using guarded = await startCluster({ nodes: 1, settings: { 'tokens-file': tokens } });
+    await using guarded = await startCluster({
+      nodes: 1,
+      network: 'local',
+      settings: { 'tokens-file': tokens },
+    });
     const { brokers } = guarded;
     guarded.slow(1, 5);
     await expect(

@@ -1,4 +1,4 @@
-/** A `NodeRuntime` that lets an unmodified in-process node be paused, isolated, slowed and killed. */
+/** A `NodeRuntime` that lets an unmodified in-process node be paused and killed, on a test network. */
 import { Network } from '../../../proto/model/network.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
@@ -19,10 +19,8 @@ export interface FaultInjector {
   /** Suspends the node's timers and incoming traffic, like SIGSTOP. */
   pause(): void;
   resume(): void;
-  /** While isolated, the node's connections are dropped and new ones are rejected. */
-  isolate(isIsolated: boolean): void;
-  /** Delays all incoming traffic. */
-  slow(ms: number): void;
+  /** Resets the connections of clients, now and as they arrive. They may bypass the test network. */
+  refuseClients(isRefusing: boolean): void;
   /** Call before killing the node. Cuts it off, and resumes its timers so that it can close. */
   beforeKill(): void;
   /** Call after killing the node. Cancels its remaining timers and closes its files. */
@@ -38,13 +36,12 @@ export function createFaultyRuntime(
 } {
   const clock = new PausableClock(nodeClock);
   const base = createNodeRuntime(config, process.env, clock);
-  const gate = new InputGate(nodeClock);
+  const gate = new InputGate();
   const network = new GatedNetwork(base, gate, links, config.nodeId);
   const files = new KillableFileSystem(base.fileSystem);
   const servers = new Set<ReturnType<ProcessRuntime['createRpcServer']>>();
-  const isolate = (isIsolated: boolean): void => {
-    network.isolate(isIsolated);
-    for (const server of servers) server.setUnreachable(isIsolated);
+  const refuseClients = (isRefusing: boolean): void => {
+    for (const server of servers) server.setUnreachable(isRefusing);
   };
   const runtime: NodeRuntime = {
     ...base,
@@ -65,11 +62,11 @@ export function createFaultyRuntime(
       clock.release();
       gate.release();
     },
-    isolate,
-    slow: (ms) => gate.delay(ms),
+    refuseClients,
     beforeKill() {
       gate.end();
-      isolate(true);
+      network.resetAll();
+      refuseClients(true);
       clock.release();
     },
     afterKill() {

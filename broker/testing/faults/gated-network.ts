@@ -1,6 +1,6 @@
 /**
  * Wraps a node's peer connections, so that what they receive passes through the test network and
- * then through the node's `InputGate`, and so that the node can be isolated. It keeps the `Wire`
+ * then through the node's `InputGate`. It keeps the `Wire`
  * contract: no handler is called after `onClose`, `destroy` or `end`.
  */
 import { readHello } from '../../../proto/link/hello.ts';
@@ -11,13 +11,10 @@ import type { NodeRuntime } from '../../main/node-runtime.ts';
 import { DelayLine } from './delay-line.ts';
 import type { InputGate } from './input-gate.ts';
 
-const isolatedDetail = 'this node is isolated by an injected network fault';
-
 export class GatedNetwork implements WireNetwork {
   readonly #inner: WireNetwork;
   readonly #surroundings: Surroundings;
   readonly #open = new Set<GatedWire>();
-  #isIsolated = false;
 
   constructor(runtime: NodeRuntime, gate: InputGate, network: Network, node: number) {
     this.#inner = runtime.network;
@@ -32,10 +29,6 @@ export class GatedNetwork implements WireNetwork {
 
   listen: WireNetwork['listen'] = (host, port, accept) =>
     this.#inner.listen(host, port, (wire) => {
-      if (this.#isIsolated) {
-        wire.destroy();
-        return noopHandlers;
-      }
       const gated = this.#wrap();
       gated.attach(wire, accept(gated));
       return gated.handlers;
@@ -43,21 +36,15 @@ export class GatedNetwork implements WireNetwork {
 
   dial: WireNetwork['dial'] = (to, handlers) => {
     const gated = this.#wrap();
-    if (!this.#isIsolated) {
-      gated.attach(this.#inner.dial(to, gated.handlers), handlers);
-      // Even a refusal takes a round trip.
-      gated.identify(to.nodeId).putHandshake(1);
-      return gated;
-    }
-    gated.attach(disconnectedWire, handlers);
-    nodeClock.soon(() => gated.handlers.onClose('unreachable', isolatedDetail));
+    gated.attach(this.#inner.dial(to, gated.handlers), handlers);
+    // Even a refusal takes a round trip.
+    gated.identify(to.nodeId).putHandshake(1);
     return gated;
   };
 
-  /** While isolated, existing links are destroyed and new ones fail. */
-  isolate(isIsolated: boolean): void {
-    this.#isIsolated = isIsolated;
-    if (isIsolated) for (const wire of [...this.#open]) wire.sever(isolatedDetail);
+  /** Closes every connection, as the end of a process does. */
+  resetAll(): void {
+    for (const wire of [...this.#open]) wire.reset();
   }
 
   #wrap(): GatedWire {
@@ -78,7 +65,7 @@ interface Surroundings {
 class GatedWire implements Wire {
   readonly #surroundings: Surroundings;
   readonly #gate: InputGate;
-  #wire: Wire = disconnectedWire;
+  #wire: Wire | undefined;
   #inner: WireHandlers | undefined;
   /** Undefined until the peer is known. That of an inbound wire names itself in its hello. */
   #line: DelayLine | undefined;
@@ -95,13 +82,12 @@ class GatedWire implements Wire {
   }
 
   identify(peer: number): DelayLine {
-    const onReset = (): void => this.sever('connection reset by an injected network fault');
-    this.#line = this.#surroundings.openLine(peer, onReset);
+    this.#line = this.#surroundings.openLine(peer, () => this.reset());
     return this.#line;
   }
 
   get remote(): string {
-    return this.#wire.remote;
+    return this.#wire?.remote ?? '';
   }
 
   readonly handlers: WireHandlers = {
@@ -125,28 +111,28 @@ class GatedWire implements Wire {
   };
 
   write(parts: readonly Uint8Array[], written: () => void): void {
-    this.#wire.write(parts, written);
+    this.#wire?.write(parts, written);
   }
 
   onIdentified(peer: string): void {
-    this.#wire.onIdentified?.(peer);
+    this.#wire?.onIdentified?.(peer);
   }
 
   end(): void {
     this.#detach();
-    this.#wire.end();
+    this.#wire?.end();
   }
 
   destroy(): void {
     this.#detach();
-    this.#wire.destroy();
+    this.#wire?.destroy();
   }
 
   /** Closes the link, drops what is on its way to this node, and notifies both sides. */
-  sever(detail: string): void {
-    this.#wire.destroy();
+  reset(): void {
+    this.#wire?.destroy();
     this.#line?.close();
-    this.#gate.pass(() => this.#onClose('closed', detail));
+    this.#gate.pass(() => this.#onClose('closed', 'connection reset by an injected fault'));
   }
 
   get #isDirect(): boolean {
@@ -176,19 +162,3 @@ class GatedWire implements Wire {
     this.#surroundings.onClosed(this);
   }
 }
-
-/** Stands in for the underlying wire of a dial made while isolated. */
-const disconnectedWire: Wire = {
-  remote: 'nowhere',
-  write: () => undefined,
-  end: () => undefined,
-  destroy: () => undefined,
-};
-
-const noopHandlers: WireHandlers = {
-  onOpen: () => undefined,
-  onBytes: () => undefined,
-  space: () => undefined,
-  onFilled: () => undefined,
-  onClose: () => undefined,
-};

@@ -1,6 +1,6 @@
 /**
  * Wraps an RPC server so that every request and stream event passes through the node's `InputGate`.
- * A delayed handler runs outside the server's error handling, so its exceptions are forwarded here.
+ * A handler that was held runs outside the server's error handling, so its exceptions are forwarded here.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type {

@@ -1,27 +1,10 @@
-/**
- * Holds or delays a node's incoming events while preserving their order. After `end`, events are
- * dropped.
- */
-import type { Clock } from '../../../proto/runtime/clock.ts';
-
-interface QueuedEvent {
-  readonly dueAt: number;
-  readonly deliver: () => void;
-}
-
+/** Holds a paused node's incoming events, and keeps their order. After `end`, events are dropped. */
 export class InputGate {
-  readonly #clock: Clock;
-  readonly #queue: QueuedEvent[] = [];
+  readonly #queue: (() => void)[] = [];
   readonly #onHold = new Set<(isHeld: boolean) => void>();
-  #delayMs = 0;
   #isHeld = false;
   #isEnded = false;
   #isDraining = false;
-
-  /** `clock` must keep running while the node is paused. */
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
 
   get isHeld(): boolean {
     return this.#isHeld;
@@ -29,15 +12,13 @@ export class InputGate {
 
   /** True if an event would be delivered immediately. */
   get isOpen(): boolean {
-    return !this.#isHeld && !this.#isEnded && this.#delayMs === 0 && this.#queue.length === 0;
+    return !this.#isHeld && !this.#isEnded && this.#queue.length === 0;
   }
 
   /** Runs `deliver` now, or queues it. */
   pass(deliver: () => void): void {
     if (this.isOpen && !this.#isDraining) return deliver();
-    if (this.#isEnded) return;
-    this.#queue.push({ dueAt: this.#clock.now() + this.#delayMs, deliver });
-    if (this.#delayMs > 0) this.#clock.after(this.#delayMs, () => this.#drain());
+    if (!this.#isEnded) this.#queue.push(deliver);
   }
 
   /**
@@ -59,12 +40,6 @@ export class InputGate {
     for (const onHold of this.#onHold) onHold(false);
   }
 
-  /** Delays later events by `ms`. 0 removes the delay. */
-  delay(ms: number): void {
-    this.#delayMs = ms;
-    this.#drain();
-  }
-
   end(): void {
     this.#isEnded = true;
     this.#queue.length = 0;
@@ -75,14 +50,7 @@ export class InputGate {
     if (this.#isDraining) return;
     this.#isDraining = true;
     try {
-      for (;;) {
-        const [first] = this.#queue;
-        if (first === undefined || this.#isHeld) return;
-        const remainingMs = first.dueAt - this.#clock.now();
-        if (remainingMs > 0 && this.#delayMs > 0) return;
-        this.#queue.shift();
-        first.deliver();
-      }
+      while (!this.#isHeld && this.#queue.length > 0) this.#queue.shift()?.();
     } finally {
       this.#isDraining = false;
     }

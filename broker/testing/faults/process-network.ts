@@ -5,7 +5,6 @@
  */
 import type { ChildProcess } from 'node:child_process';
 import { Network, type NetworkDescription, type RouteState } from '../../../proto/model/network.ts';
-import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import type { NodeRuntime } from '../../main/node-runtime.ts';
 import { withClientRelay } from './client-relay.ts';
 import { GatedNetwork } from './gated-network.ts';
@@ -108,7 +107,7 @@ export function joinParentNetwork(runtime: NodeRuntime, node: number): NodeRunti
   });
   return {
     ...runtime,
-    network: new GatedNetwork(runtime, new InputGate(nodeClock), network, node),
+    network: new GatedNetwork(runtime, new InputGate(), network, node),
     createRpcServer: (isReady, authenticate) =>
       withClientRelay(runtime.createRpcServer(isReady, authenticate), network, node),
   };

@@ -8,7 +8,7 @@ describe('gatedRpcServer', () => {
   it('passes on the callback that signals a stream message was sent', async () => {
     const bed = new MemoryRpcFixture();
     let sentCount = 0;
-    gatedRpcServer(bed.server, new InputGate(bed.serverClock)).stream(chat, (stream) => ({
+    gatedRpcServer(bed.server, new InputGate()).stream(chat, (stream) => ({
       onMessage: (message) => stream.send(message, () => sentCount++),
       onClose: () => undefined,
     }));
