@@ -183,7 +183,7 @@ const libraries = [
   restrict(
     'sockets',
     '^(node:)?(net|tls)$',
-    ['^proto/(link|runtime)/node/', '^broker/testing/faults/client-relay'],
+    ['^proto/(link|runtime)/node/', '^broker/testing/(faults/client-relay|free-ports)'],
     'the link and socket ports',
   ),
   restrict(

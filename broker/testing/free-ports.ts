@@ -1,13 +1,16 @@
 /** Finds free ports for a local cluster. */
 
 import { randomInt } from 'node:crypto';
+import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { createHttpServer } from '../listeners/http/http-server.ts';
 
 /** Returns `count` distinct ports that were just free, preferring the range starting at `first`. */
 export async function freePorts(count: number, first?: number): Promise<number[]> {
-  for (const start of [...(first === undefined ? [] : [first]), ...randomRangeStarts(count)]) {
-    const free = await probeRange(start, count);
+  for (let attempt = 0; attempt < 9; attempt++) {
+    const start = (attempt === 0 ? first : undefined) ?? (await nextOwnRange(count));
+    const free = start === undefined ? [] : await probeRange(start, count);
     if (free.length === count) return free;
   }
   const bindings = await Promise.all(Array.from({ length: count }, () => bind(0)));
@@ -15,18 +18,33 @@ export async function freePorts(count: number, first?: number): Promise<number[]
   return bindings.map((binding) => binding.port);
 }
 
-/** The start of Linux's default ephemeral port range. */
-const firstEphemeralPort = 32_768;
-const minPort = 10_240;
+/** Blocks lie below Linux's ephemeral ports, which the kernel could hand out while a node restarts. */
+const blocks = { firstPort: 10_240, size: 512, count: 44 };
+let ownBlock: Promise<number | undefined> | undefined;
+let usedPorts = 0;
+
+/** Goes round this process's own block, so that no other caller gets a port before a node binds it. */
+async function nextOwnRange(count: number): Promise<number | undefined> {
+  const start = await (ownBlock ??= claimBlock());
+  if (start === undefined || count > blocks.size) return undefined;
+  if (usedPorts + count > blocks.size) usedPorts = 0;
+  usedPorts += count;
+  return start + usedPorts - count;
+}
 
 /**
- * Picks ranges below the ephemeral ports, which the kernel could hand to a concurrent test while a
- * node is starting or restarting. Linux only: elsewhere, binding to loopback can succeed while
- * another program listens on the wildcard address, so the probe would be unreliable.
+ * Claims a block until the process exits, by binding an abstract socket that is named after it. Linux
+ * only: elsewhere a probe on loopback can succeed while another program has the wildcard address.
  */
-function randomRangeStarts(count: number): number[] {
-  if (process.platform !== 'linux') return [];
-  return Array.from({ length: 8 }, () => randomInt(minPort, firstEphemeralPort - count));
+async function claimBlock(): Promise<number | undefined> {
+  if (process.platform !== 'linux') return undefined;
+  const offset = randomInt(blocks.count);
+  for (let tried = 0; tried < blocks.count; tried++) {
+    const start = blocks.firstPort + ((offset + tried) % blocks.count) * blocks.size;
+    const claim = createServer().listen(`\0highwater-ports-${start}`).unref();
+    if (await once(claim, 'listening').catch(() => false)) return start;
+  }
+  return undefined;
 }
 
 /** Returns the free ports of a range. */

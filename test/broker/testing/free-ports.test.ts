@@ -10,4 +10,12 @@ describe('freePorts', () => {
       expect(Math.max(...ports)).toBeLessThan(32_768);
     },
   );
+
+  it.runIf(process.platform === 'linux')(
+    'does not repeat ports that nobody has bound yet',
+    async () => {
+      const ports = await Promise.all(Array.from({ length: 20 }, () => freePorts(10)));
+      expect(new Set(ports.flat()).size).toBe(200);
+    },
+  );
 });
