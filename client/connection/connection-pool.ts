@@ -267,6 +267,7 @@ function addressedChannel(
         { ...handlers, onClose: (error) => handlers.onClose(error && checkMisdirected(error)) },
         { headers: addAddressee(method.path, options?.headers) },
       ),
+    receivedBytes: () => channel.receivedBytes(),
     close: () => channel.close(),
   };
 }

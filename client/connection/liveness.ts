@@ -22,7 +22,7 @@ export class LivenessMonitor {
   readonly #minAllowedMs: number;
   readonly #maxAllowedMs: number;
   /**
-   * Doubles after each failed probe: on a slow link the probe may be queued behind large messages.
+   * Doubles after each failed probe: behind a proxy, a slow upload can look like silence.
    */
   #allowedMs: number;
   #isProbing = false;
@@ -84,12 +84,26 @@ export class LivenessMonitor {
 /** Follows a call that has timed out, so the connection has had its time to open. */
 export const defaultProbeTimeoutMs = 1_500;
 
-/** Sends a health probe. True if the broker responds within `timeoutMs`, even with an error. */
+/** More than the keepalive pings that a proxy would answer for a broker that hangs. */
+const minBytesPerMs = 0.01;
+
+/**
+ * Returns a test of whether data has arrived on `channel` during the `periodMs` since this call. On
+ * a thin link a response waits behind that data, so its delay says nothing about the broker.
+ */
+export function watchArrivals(channel: RpcChannel, periodMs: number): () => boolean {
+  const before = channel.receivedBytes();
+  return () => channel.receivedBytes() - before > minBytesPerMs * periodMs;
+}
+
+/** Sends a health probe. True if a response, even an error, or other data arrives within `timeoutMs`. */
 export async function probeBroker(
   channel: RpcChannel,
   headers: RpcHeaders,
   timeoutMs: number,
 ): Promise<boolean> {
+  // A handshake does not count, because a proxy completes it too.
+  const hasData = channel.receivedBytes() > 0 ? watchArrivals(channel, timeoutMs) : () => false;
   try {
     await channel.unary(
       metadataService.getMetadata,
@@ -100,6 +114,7 @@ export async function probeBroker(
     return true;
   } catch (caught) {
     const { code } = HighwaterError.from(caught);
-    return code !== 'CONNECTION_LOST' && code !== 'DEADLINE_EXCEEDED' && code !== 'CLOSED';
+    if (code === 'DEADLINE_EXCEEDED') return hasData();
+    return code !== 'CONNECTION_LOST' && code !== 'CLOSED';
   }
 }

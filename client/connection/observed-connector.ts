@@ -23,6 +23,7 @@ export function observeConnector(
 function observeChannel(channel: RpcChannel, createObserver: () => CallObserver): RpcChannel {
   return {
     address: channel.address,
+    receivedBytes: () => channel.receivedBytes(),
     unary(method, request, options) {
       const { onResponse, onFailure } = createObserver();
       return channel.unary(method, request, options).then(

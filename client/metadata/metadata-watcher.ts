@@ -20,6 +20,7 @@ import type { Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import type { ClientRuntime, ConnectionPool } from '../connection/connection-pool.ts';
 import { withDistance } from '../connection/distance.ts';
+import { watchArrivals } from '../connection/liveness.ts';
 import { isDenial } from '../errors.ts';
 import { waitForCallback } from '../waiting.ts';
 import { addressOf, applyUpdate, type ClusterView, emptyView } from './cluster-view.ts';
@@ -178,28 +179,22 @@ export class MetadataWatcher {
 
   /**
    * A timeout drops the channel and fails its other calls too, so the timeout adapts to slow links.
+   * It also starts again while a handshake or other data is arriving.
    */
-  #startResponseTimer(subscription: Subscription): void {
+  #startResponseTimer(subscription: Subscription, extensions = 0): void {
     const { runtime } = this.#options;
-    const { clock } = runtime;
+    const { address, channel } = subscription;
+    const nearbyMs = this.#responseTimeout.start(runtime.clock.now(), this.#failures);
+    const timeoutMs = withDistance(runtime, nearbyMs, address);
+    const hasData = watchArrivals(channel, timeoutMs);
     this.#responseTimer?.cancel();
-    this.#responseTimer = clock.after(
-      withDistance(
-        runtime,
-        this.#responseTimeout.start(clock.now(), this.#failures),
-        subscription.address,
-      ),
-      () => {
-        this.#responseTimer = undefined;
-        this.#disconnect(
-          subscription,
-          new HighwaterError(
-            'CONNECTION_LOST',
-            `broker ${subscription.address} did not respond to a metadata request`,
-          ),
-        );
-      },
-    );
+    this.#responseTimer = runtime.clock.after(timeoutMs, () => {
+      if (hasData() && extensions < maxExtensions)
+        return this.#startResponseTimer(subscription, extensions + 1);
+      this.#responseTimer = undefined;
+      const message = `broker ${address} did not respond to a metadata request`;
+      this.#disconnect(subscription, new HighwaterError('CONNECTION_LOST', message));
+    });
   }
 
   #onFragment(subscription: Subscription, fragment: MetadataUpdate): void {
@@ -347,8 +342,10 @@ class BrokerRotation {
   }
 }
 
-/** A new client has measured no round trip yet, so from very far away it may need a second attempt. */
+/** Has room for the two round trips until the first bytes of a handshake arrive. */
 const baseTimeoutMs = 1_000;
+/** Behind a proxy, the other calls on a connection may be served by other brokers. */
+const maxExtensions = 20;
 /**
  * Failures stretch the timeout up to this factor: a handshake and a snapshot are slow from far
  * away.

@@ -8,6 +8,7 @@ export function withHeaders(channel: RpcChannel, extra: () => RpcHeaders): RpcCh
       channel.unary(method, request, { ...options, headers: { ...options.headers, ...extra() } }),
     stream: (method, handlers, options) =>
       channel.stream(method, handlers, { headers: { ...options?.headers, ...extra() } }),
+    receivedBytes: () => channel.receivedBytes(),
     close: () => channel.close(),
   };
 }

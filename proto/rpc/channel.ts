@@ -33,6 +33,7 @@ interface CallChannelOptions {
   readonly clock: Clock;
   readonly errorSink: ErrorSink;
   readonly open: OpenCall;
+  readonly receivedBytes?: () => number;
   /** Called after all calls have ended. Must not hang. */
   readonly closeConnection: () => Promise<void>;
 }
@@ -52,6 +53,10 @@ export class CallChannel implements RpcChannel {
   constructor(options: CallChannelOptions) {
     this.address = options.address;
     this.#options = options;
+  }
+
+  receivedBytes(): number {
+    return this.#options.receivedBytes?.() ?? 0;
   }
 
   async unary<Request, Response>(

@@ -59,6 +59,8 @@ export interface RpcChannel {
     handlers: RpcStreamHandlers<Response>,
     options?: { readonly headers?: RpcHeaders },
   ): RpcStream<Request>;
+  /** The bytes that the current connection has received, including handshakes and partial messages. */
+  receivedBytes(): number;
   /** Fails all open calls with CLOSED, without hanging on an unresponsive server. */
   close(): Promise<void>;
 }

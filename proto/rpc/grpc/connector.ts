@@ -33,6 +33,7 @@ import {
 } from './shims/client-internals.ts';
 import { type DirectStream, findHttp2Stream, writeDirectly } from './shims/direct-write.ts';
 import { resetSoon } from './shims/http2-teardown.ts';
+import { answerPingsWithData } from './shims/keepalive.ts';
 import { ropeSupport, toGrpcMessage, verifyRopeSupport } from './shims/rope.ts';
 import { maxTimeoutMs } from './shims/timeouts.ts';
 
@@ -62,6 +63,7 @@ export interface GrpcConnectorOptions {
 interface OpenChannel {
   readonly channel: Channel;
   readonly tls: ClientTls | undefined;
+  receivedBytes(): number;
   close(): void;
 }
 
@@ -91,6 +93,7 @@ export class GrpcConnector implements RpcConnector {
         current = this.#refreshTls(address, purpose, current);
         return new GrpcClientTransport(current.channel, call, listener);
       },
+      receivedBytes: () => current.receivedBytes(),
       closeConnection: () => {
         current.close();
         return Promise.resolve();
@@ -104,14 +107,14 @@ export class GrpcConnector implements RpcConnector {
     omitIpServerName(credentials);
     const channel = new Channel(address, credentials, this.#channelOptions(tls));
     useDnsResolver(channel, this.#dns);
-    const endConnections = trackConnections(channel, this.#options.clock, (session) =>
+    const connections = trackConnections(channel, this.#options.clock, (session) =>
       this.#measure(session, address, purpose),
     );
     const close = (): void => {
       channel.close();
-      endConnections();
+      connections.end();
     };
-    return { channel, tls, close };
+    return { channel, tls, close, receivedBytes: () => connections.receivedBytes() };
   }
 
   /**
@@ -121,9 +124,11 @@ export class GrpcConnector implements RpcConnector {
   #measure(session: ClientSession, address: string, purpose: string): void {
     const { clock } = this.#options;
     timePings(session, clock, (ms) => this.roundTrips.record(address, ms));
-    if (purpose !== 'fetch') return;
-    const window = new ReceiveWindow(session, clock);
-    countResponseBytes(session, (bytes) => window.onData(bytes));
+    if (purpose === 'fetch') {
+      const window = new ReceiveWindow(session, clock);
+      countResponseBytes(session, (bytes) => window.onData(bytes));
+    }
+    answerPingsWithData(session, clock, limits.rpcKeepaliveTimeoutMs);
   }
 
   /** Replaces the channel if its TLS settings changed, unless it is connected or connecting. */

@@ -12,6 +12,7 @@ import type { BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts
 /** The part of `Http2Session` that is used here. A runtime without it keeps the initial window. */
 export interface WindowSession {
   readonly destroyed: boolean;
+  readonly socket?: { readonly bytesRead?: number; readonly bytesWritten?: number } | undefined;
   ping?(done: (error: Error | null) => void): unknown;
   settings?(settings: { initialWindowSize: number }): void;
   setLocalWindowSize?(bytes: number): void;
@@ -40,9 +41,12 @@ const sampleLifetimeMs = 3_000;
 const headroom = 3;
 /** The window shrinks until a ping takes at most this long, well within the keepalive timeout. */
 const maxPingMs = 1_500;
+/** A server that receives data sends something at least every second interval. */
+const progressIntervalMs = 250;
 
 export class ReceiveWindow {
   readonly #session: WindowSession;
+  readonly #sendPing: WindowSession['ping'];
   readonly #clock: Clock;
   readonly #memory: WindowMemory | undefined;
   readonly #expiry: DeadlineTimer;
@@ -54,9 +58,11 @@ export class ReceiveWindow {
   #bytesSincePing = 0;
   #pingedMs = Number.NEGATIVE_INFINITY;
   #pingState: 'idle' | 'in-flight' | 'unavailable' = 'idle';
+  #progress = { atMs: Number.NEGATIVE_INFINITY, bytesWritten: -1 };
 
   constructor(session: WindowSession, clock: Clock, memory?: WindowMemory) {
     this.#session = session;
+    this.#sendPing = session.ping?.bind(session);
     this.#clock = clock;
     this.#memory = memory;
     this.#expiry = new DeadlineTimer(clock, () => this.#resize());
@@ -73,11 +79,14 @@ export class ReceiveWindow {
   /** Counts bytes as they are read, so that a stream which is held back does not grow the window. */
   onData(bytes: number): void {
     this.#bytesSincePing += bytes;
-    const sinceMs = this.#clock.now() - this.#pingedMs;
+    const nowMs = this.#clock.now();
+    const isServer = this.#memory !== undefined;
+    if (isServer && nowMs - this.#progress.atMs >= progressIntervalMs) this.#showProgress(nowMs);
+    const sinceMs = nowMs - this.#pingedMs;
     if (this.#pingState === 'idle') {
       if (this.#bytesSincePing >= pingEvery.bytes && sinceMs >= pingEvery.ms) this.#ping();
     } else if (this.#pingState === 'in-flight' && sinceMs > maxPingMs) {
-      // On a very slow link, the keepalive would time out before this ping returns.
+      // On a very slow link, another whole window would be sent before this ping returns.
       this.#maxQueueBytes = (this.#bytesSincePing * maxPingMs) / sinceMs;
       this.#resize();
     }
@@ -95,13 +104,22 @@ export class ReceiveWindow {
     this.#resize();
   }
 
+  /** A client whose request takes seconds to arrive could otherwise not tell that from a hang. */
+  #showProgress(atMs: number): void {
+    this.#attempt(() => {
+      const bytesWritten = this.#session.socket?.bytesWritten ?? Number.NaN;
+      if (bytesWritten === this.#progress.bytesWritten) this.#sendPing?.(() => undefined);
+      this.#progress = { atMs, bytesWritten };
+    });
+  }
+
   #ping(): void {
     const windowBytes = this.#bytes;
     this.#pingedMs = this.#clock.now();
     this.#bytesSincePing = 0;
-    this.#pingState = this.#session.ping === undefined ? 'unavailable' : 'in-flight';
+    this.#pingState = this.#sendPing === undefined ? 'unavailable' : 'in-flight';
     this.#attempt(() =>
-      this.#session.ping?.((error) => {
+      this.#sendPing?.((error) => {
         this.#pingState = error ? 'unavailable' : 'idle';
         if (error) return;
         const atMs = this.#clock.now();

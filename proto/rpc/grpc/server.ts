@@ -36,6 +36,7 @@ import { ReceiveWindow } from './receive-window.ts';
 import { addReflection } from './reflection.ts';
 import { type ArrivingStream, GrpcServerTransport } from './server-transport.ts';
 import { Decompressor } from './shims/decompression.ts';
+import { answerPingsWithData } from './shims/keepalive.ts';
 import { verifyRopeSupport } from './shims/rope.ts';
 import {
   askToLeave,
@@ -198,6 +199,7 @@ export class GrpcServer implements RpcServer {
           const budget = this.#windowBudget;
           const memory = { budget, account: budget.open(String(++this.#sessionCount), slot) };
           this.#windows.set(session, new ReceiveWindow(session, this.#options.clock, memory));
+          answerPingsWithData(session, this.#options.clock, this.#keepaliveTimeoutMs);
         },
         onStream: (http2Stream, headers) => {
           this.#admission.onStream(http2Stream);
@@ -231,6 +233,10 @@ export class GrpcServer implements RpcServer {
   /** Simulates a network outage: while set, all existing and new connections are reset. */
   setUnreachable(isUnreachable: boolean): void {
     for (const port of this.#ports.values()) port.setUnreachable(isUnreachable);
+  }
+
+  get #keepaliveTimeoutMs(): number {
+    return this.#overrides.keepaliveTimeoutMs ?? limits.rpcKeepaliveTimeoutMs;
   }
 
   stop(graceMs: number): Promise<void> {
@@ -330,8 +336,7 @@ export class GrpcServer implements RpcServer {
       'grpc.max_send_message_length': -1,
       'grpc.enable_channelz': 0,
       'grpc.keepalive_time_ms': this.#overrides.keepaliveMs ?? limits.rpcKeepaliveMs,
-      'grpc.keepalive_timeout_ms':
-        this.#overrides.keepaliveTimeoutMs ?? limits.rpcKeepaliveTimeoutMs,
+      'grpc.keepalive_timeout_ms': this.#keepaliveTimeoutMs,
       'grpc.max_connection_idle_ms': limits.maxRpcConnectionIdleMs,
     };
   }

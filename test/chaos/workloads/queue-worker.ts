@@ -25,6 +25,7 @@ function observe(channel: RpcChannel): RpcChannel {
   return {
     address: channel.address,
     stream: (...args) => channel.stream(...args),
+    receivedBytes: () => channel.receivedBytes(),
     close: () => channel.close(),
     async unary(method, request, options) {
       const requestedAtMs = now();

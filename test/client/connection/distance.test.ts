@@ -1,5 +1,6 @@
 /** Timeouts that follow the round trip. Each test also shows what happens if it is not measured. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { openClient } from '../../../client/client.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
@@ -14,6 +15,26 @@ function fakeCluster(): FakeCluster {
   onTestFinished(() => cluster.close());
   return cluster;
 }
+
+it.each([
+  ['waits for metadata while a handshake is arriving', 1_000, 1],
+  ['gives up on a connection that stays silent', 0, 2],
+])('a new client %s', async (_, handshakeBytes, attempts) => {
+  const cluster = fakeCluster();
+  cluster.latencyMs = firstCallLatencyMs;
+  const runtime = cluster.clientRuntime();
+  let connections = 0;
+  const connect = (address: string, purpose: string) => {
+    const arrivesMs = cluster.time.now() + 2 * roundTripMs;
+    const receivedBytes = () => (cluster.time.now() < arrivesMs ? 0 : handshakeBytes);
+    connections++;
+    return Object.assign(runtime.connector.connect(address, purpose), { receivedBytes });
+  };
+  const options = { brokers: cluster.addresses };
+  const client = await cluster.run(openClient({ ...runtime, connector: { connect } }, options));
+  await cluster.run(client.close());
+  expect(connections).toBe(attempts);
+});
 
 describe.each([
   ['that has measured its round trip', roundTripMs, true],

@@ -16,6 +16,7 @@ export async function startLocks() {
       const channel = runtime.connector.connect(address, purpose);
       return {
         address,
+        receivedBytes: () => channel.receivedBytes(),
         close: () => channel.close(),
         stream: (...args) => channel.stream(...args),
         unary(method, ...args) {

@@ -128,6 +128,7 @@ describe('cluster elect --leaderless', () => {
             return channel.unary(method, request, options);
           },
           stream: (...args) => channel.stream(...args),
+          receivedBytes: () => 0,
           close: () => channel.close(),
         };
       },

@@ -100,6 +100,7 @@ describe('a group request that arrives after its own retry', () => {
       return {
         address,
         stream: (...args) => channel.stream(...args),
+        receivedBytes: () => channel.receivedBytes(),
         close: () => channel.close(),
         unary(method, request, options) {
           if (isHeld || !/DeleteGroup|CommitOffsets/.test(method.path))

@@ -30,6 +30,14 @@ export interface ClientSession extends WindowSession {
   request(...args: readonly unknown[]): NodeJS.EventEmitter;
 }
 
+type ClientSocket = ClosingSocket & { readonly bytesRead?: number };
+
+export interface Connections {
+  /** The total of the open sockets, including their handshakes. */
+  receivedBytes(): number;
+  end(): void;
+}
+
 interface Transport {
   readonly session?: ClientSession;
   /** Fails the open calls as if the connection were lost. The next call reconnects. */
@@ -39,7 +47,7 @@ interface Transport {
 interface Connector {
   /** `address` is passed on to `net.connect`. */
   connect(address: object, ...others: readonly unknown[]): Promise<Transport>;
-  tcpConnect?(...args: readonly unknown[]): Promise<ClosingSocket>;
+  tcpConnect?(...args: readonly unknown[]): Promise<ClientSocket>;
 }
 
 interface Resolver {
@@ -106,7 +114,7 @@ export function useDnsResolver(channel: Channel, dns: DnsResolver): void {
 }
 
 /**
- * Tracks a channel's sockets and connection attempts, and returns a function that ends them.
+ * Tracks a channel's sockets and connection attempts, so that they can be ended.
  * Otherwise, an unresponsive peer would keep them, and the process, alive after the channel closes.
  * `onSession` gets each new connection before its first call.
  */
@@ -114,13 +122,14 @@ export function trackConnections(
   channel: Channel,
   clock: Clock,
   onSession: (session: ClientSession) => void,
-): () => void {
+): Connections {
   const pool = (channel as unknown as ChannelInternals).internalChannel?.subchannelPool;
   const find = pool?.getOrCreateSubchannel?.bind(pool);
-  if (pool === undefined || find === undefined) return () => undefined;
+  if (pool === undefined || find === undefined)
+    return { receivedBytes: () => 0, end: () => undefined };
   const tracked = new WeakSet<Connector>();
   const attempts = new Set<AbortController>();
-  const sockets = new Set<ClosingSocket>();
+  const sockets = new Set<ClientSocket>();
   let isEnded = false;
   const track = (connector: Connector): void => {
     tracked.add(connector);
@@ -146,10 +155,13 @@ export function trackConnections(
     if (connector !== undefined && !tracked.has(connector)) track(connector);
     return subchannel;
   };
-  return () => {
-    isEnded = true;
-    for (const attempt of attempts) attempt.abort();
-    for (const socket of sockets) linger(socket, clock);
+  return {
+    receivedBytes: () => [...sockets].reduce((sum, { bytesRead = 0 }) => sum + bytesRead, 0),
+    end() {
+      isEnded = true;
+      for (const attempt of attempts) attempt.abort();
+      for (const socket of sockets) linger(socket, clock);
+    },
   };
 }
 
@@ -197,7 +209,7 @@ export function countResponseBytes(session: ClientSession, count: (bytes: number
 }
 
 /** Keeps a connector's sockets in `sockets` while they are open. */
-function trackSockets(connector: Connector, sockets: Set<ClosingSocket>): void {
+function trackSockets(connector: Connector, sockets: Set<ClientSocket>): void {
   const connect = connector.tcpConnect?.bind(connector);
   if (connect === undefined) return;
   connector.tcpConnect = async (...args) => {

@@ -21,6 +21,7 @@ import { dropOversizedTimeout } from './timeouts.ts';
 interface ServerSession extends WindowSession {
   readonly socket?:
     | {
+        readonly bytesRead?: number;
         /** Returns the real socket, which the session otherwise hides behind a proxy. */
         once(event: 'close', listener: () => void): ClosingSocket;
       }
@@ -59,7 +60,7 @@ interface Http2Server {
 }
 
 interface Internals {
-  commonServerOptions?: { settings?: Record<string, unknown> };
+  commonServerOptions?: { settings?: Record<string, unknown>; maxOutstandingPings?: number };
   http2Servers?: Map<Http2Server, unknown>;
 }
 
@@ -89,6 +90,8 @@ export function setStreamWindow(server: Server, bytes: number): boolean {
   const { commonServerOptions } = server as unknown as Internals;
   if (typeof commonServerOptions !== 'object') return false;
   commonServerOptions.settings = { ...commonServerOptions.settings, initialWindowSize: bytes };
+  // The acknowledgements of a window's pings wait behind its data: two a second, for up to a minute.
+  commonServerOptions.maxOutstandingPings = 128;
   return true;
 }
 
