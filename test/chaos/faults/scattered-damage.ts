@@ -2,8 +2,8 @@
  * Damages every replica of a partition at once, each in other batches, so that no log is whole but
  * every record has an intact copy. After a crash, every voter's real Raft log gets damage too.
  */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { oneOf } from '../../fuzz/random.ts';
@@ -29,10 +29,14 @@ export async function scatterDamage(context: FaultContext): Promise<void> {
   const logs = replicas.map((id) =>
     oldBatches(join(cluster.node(id).data, 'logs', `${topicId}-${partition}`)),
   );
-  if (logs.some(({ length }) => length < 100)) return;
+  // A replica that was just rebuilt may not have flushed all of its old segments.
+  const shared = [...(logs[0]?.keys() ?? [])].filter((at) => logs.every((log) => log.has(at)));
+  if (shared.length < 100) return;
   // Neighbouring batches, two of which have a single intact copy left.
-  const first = random.below(Math.min(...logs.map(({ length }) => length)) - replicas.length);
-  const victims = logs.flatMap((batches, at) => batches.slice(first + at, first + at + 2));
+  const first = random.below(shared.length - replicas.length);
+  const victims = logs.flatMap((log, at) =>
+    shared.slice(first + at, first + at + 2).flatMap((baseOffset) => log.get(baseOffset) ?? []),
+  );
 
   const variant = leastReached(context, scatterVariants);
   const hasCrash = variant === 'every replica and voter damaged';
@@ -45,9 +49,13 @@ export async function scatterDamage(context: FaultContext): Promise<void> {
     for (const node of cluster.nodes) node.start();
     await allReady();
   }
+  // Automatic repair moves the replicas of a node that is slow to start.
   for (const { path, position, bytes } of victims)
-    await waitForRepair(path, () =>
-      bytes.equals(readFileSync(path).subarray(position, position + bytes.length)),
+    await waitForRepair(
+      path,
+      () =>
+        !existsSync(dirname(path)) ||
+        bytes.equals(readFileSync(path).subarray(position, position + bytes.length)),
     );
   reach(stats, variant);
 }
@@ -66,18 +74,18 @@ async function damageRaftLogs({ cluster, random, stats }: FaultContext): Promise
   }
 }
 
-/** The batches in the older half of a log's segments, which are flushed and committed. */
-function oldBatches(folder: string): StoredBatch[] {
+/** The batches in the older half of a log's segments, which are committed, by base offset. */
+function oldBatches(folder: string): Map<bigint, StoredBatch> {
   const segments = segmentsIn(folder);
-  return segments.slice(0, Math.floor((segments.length - 1) / 2)).flatMap((path) => {
+  const batches = new Map<bigint, StoredBatch>();
+  for (const path of segments.slice(0, Math.floor((segments.length - 1) / 2))) {
     const file = readFileSync(path);
-    const batches: StoredBatch[] = [];
-    for (let position = 0; position < file.length; ) {
-      // The length follows the base offset, and counts neither.
-      const end = position + 12 + file.readUInt32BE(position + 8);
-      batches.push({ path, position, bytes: file.subarray(position, end) });
-      position = end;
+    // A batch starts with 8 bytes of base offset and 4 of length, which counts neither.
+    for (let position = 0; position + 12 <= file.length; ) {
+      const bytes = file.subarray(position, position + 12 + file.readUInt32BE(position + 8));
+      batches.set(bytes.readBigUInt64BE(), { path, position, bytes });
+      position += bytes.length;
     }
-    return batches;
-  });
+  }
+  return batches;
 }
