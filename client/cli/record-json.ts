@@ -59,12 +59,20 @@ export function formatRecordJson(record: ReadRecord): string {
   return JSON.stringify({
     topic: record.topic,
     partition: record.partition,
+    ...recordFields(record),
+  });
+}
+
+export function recordFields(
+  record: Pick<ReadRecord, 'timestamp' | 'key' | 'value' | 'headers'> & { offset: bigint | number },
+): Readonly<Record<string, unknown>> {
+  return {
     offset: Number(record.offset),
     timestamp: record.timestamp,
     ...formatField('key', record.key),
     ...formatField('value', record.value),
     ...(record.headers.length === 0 ? {} : { headers: formatHeaders(record.headers) }),
-  });
+  };
 }
 
 type HeaderJson = string | null | { readonly base64: string };

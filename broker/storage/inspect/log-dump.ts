@@ -1,21 +1,21 @@
-/** `highwater log dump`: the batches or the records of one log of a stopped node, in order. */
-import type { TopicIdPartition } from '../../../proto/model/ids.ts';
+/** `highwater log dump`: the batches or the records of one log's folder, in order. */
 import { loadCompression } from '../../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../../proto/records/compression-id.ts';
 import { decodeMarker, isControl, isTransactional } from '../../../proto/records/control-batch.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
-import { logName } from '../log-key.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
-import { type ScannedBatch, type ScanResult, scanFile } from '../segment/segment-scan.ts';
+import type { ScannedBatch } from '../segment/segment-scan.ts';
 import type { OfflineDirectory } from './offline-directory.ts';
+import { damagedOffsets, scanPastDamage } from './scan-past-damage.ts';
 
 /** Selects the offset range [from, to) of one log. */
 export interface DumpRequest {
-  readonly key: TopicIdPartition;
+  readonly folder: string;
   readonly from: number;
   readonly to: number;
-  readonly what: 'batches' | 'records';
+  /** If set, there is a line per record instead of one per batch. */
+  readonly recordLine?: ((record: RecordCursor) => DumpLine) | undefined;
   /** Awaited after about every MiB of input, so that slow output applies backpressure. */
   readonly drain?: () => Promise<void>;
 }
@@ -23,21 +23,20 @@ export interface DumpRequest {
 const drainIntervalBytes = 1024 * 1024;
 
 /** One output row, for a table or JSON. */
-export type DumpLine = Readonly<Record<string, string | number | boolean | null>>;
+export type DumpLine = Readonly<Record<string, unknown>>;
 
-/** Emits a line per batch or record. Corruption gets its own line and skips to the next segment. */
+/** Emits a line per batch or record. Each damaged range gets a line with the field `bad`. */
 export async function dumpLog(
-  directory: OfflineDirectory,
+  { fs, handles }: Pick<OfflineDirectory, 'fs' | 'handles'>,
   request: DumpRequest,
   onLine: (line: DumpLine) => void,
 ): Promise<void> {
-  if (request.what === 'records') await loadCodecs();
-  const folder = `${directory.path}/logs/${logName(request.key)}`;
-  const files = await listSegmentFiles(directory.fs, folder);
+  if (request.recordLine !== undefined) await loadCodecs();
+  const files = await listSegmentFiles(fs, request.folder);
   for (const [index, file] of files.entries()) {
     if (file.baseOffset >= request.to) return;
     if ((files[index + 1]?.baseOffset ?? request.to) <= request.from) continue;
-    await dumpSegment(directory, { request, file, onLine });
+    await dumpSegment(handles, { request, file, onLine });
   }
 }
 
@@ -47,7 +46,7 @@ async function loadCodecs(): Promise<void> {
 }
 
 async function dumpSegment(
-  directory: OfflineDirectory,
+  handles: OfflineDirectory['handles'],
   dump: {
     readonly request: DumpRequest;
     readonly file: SegmentFile;
@@ -55,29 +54,22 @@ async function dumpSegment(
   },
 ): Promise<void> {
   const { request, file, onLine } = dump;
-  let end: ScanResult | undefined;
-  do {
-    const { position: from = 0, nextOffset, epoch = -1 } = end ?? {};
-    const range = {
-      from,
-      to: file.bytes,
-      nextOffset,
-      epoch,
-      checkCrc: true,
-      stopAtUnreadable: true,
-    };
-    end = await scanFile(directory.handles, file.path, range, (batch) => {
-      const { header, position } = batch;
-      if (header.baseOffset >= request.to) return 'stop';
-      if (header.lastOffset < request.from) return 'continue';
-      if (request.what === 'batches') onLine(batchLine(file, batch));
-      else for (const line of recordLines(batch, request)) onLine(line);
-      return position + header.byteLength - from < drainIntervalBytes ? 'continue' : 'stop';
-    });
+  let drainedAt = 0;
+  const steps = scanPastDamage(handles, file, (batch) => {
+    const { header, position } = batch;
+    if (header.baseOffset >= request.to) return 'stop';
+    if (header.lastOffset < request.from) return 'continue';
+    for (const line of linesOf(file, batch, request)) onLine(line);
+    return position + header.byteLength - drainedAt < drainIntervalBytes ? 'continue' : 'stop';
+  });
+  for await (const step of steps) {
+    const { kind, position, nextOffset, reason, next } = step;
     await request.drain?.();
-  } while (end.kind === 'stopped' && (end.nextOffset ?? 0) < request.to);
-  if (end.kind !== 'bad') return;
-  onLine({ file: file.path, position: end.position, bad: end.reason ?? 'invalid batch' });
+    drainedAt = position;
+    if (nextOffset >= request.to) return;
+    if (kind === 'bad' && (next?.header.baseOffset ?? Infinity) > request.from)
+      onLine({ file: file.path, position, offsets: damagedOffsets(step), bad: reason });
+  }
 }
 
 function batchLine(file: SegmentFile, batch: ScannedBatch): DumpLine {
@@ -103,10 +95,16 @@ function transactionRole({ header, chunk }: ScannedBatch): string {
   return isControl(header) ? (decodeMarker(chunk, header)?.outcome ?? 'invalid marker') : 'data';
 }
 
-function* recordLines(
-  { header, chunk }: ScannedBatch,
-  { from, to }: DumpRequest,
+function* linesOf(
+  file: SegmentFile,
+  batch: ScannedBatch,
+  { from, to, recordLine }: DumpRequest,
 ): Iterable<DumpLine> {
+  if (recordLine === undefined) {
+    yield batchLine(file, batch);
+    return;
+  }
+  const { header, chunk } = batch;
   const marker = decodeMarker(chunk, header);
   if (marker !== undefined) {
     const { outcome, ...producer } = marker;
@@ -124,22 +122,4 @@ function* recordLines(
     return;
   }
   while (cursor.next()) if (cursor.offset >= from && cursor.offset < to) yield recordLine(cursor);
-}
-
-function recordLine(cursor: RecordCursor): DumpLine {
-  const headers = cursor.headers().map(({ key, value }) => [key, formatBytes(value)]);
-  return {
-    offset: cursor.offset,
-    timestamp: cursor.timestamp,
-    key: formatBytes(cursor.key()),
-    value: formatBytes(cursor.value()),
-    headers: headers.length === 0 ? null : JSON.stringify(headers),
-  };
-}
-
-/** Returns valid UTF-8 as text, and anything else as base64. */
-function formatBytes(bytes: Buffer | null): string | null {
-  if (bytes === null) return null;
-  const text = bytes.toString('utf8');
-  return text.includes('\uFFFD') ? `base64:${bytes.toString('base64')}` : text;
 }

@@ -10,14 +10,16 @@ import { decodeLogKey, logKeyBytes, logName } from '../log-key.ts';
 import type { LogMetadata } from '../log-metadata.ts';
 import { mayContainValidBatch } from '../recovery/tail-verdict.ts';
 import { listSegmentFiles, type SegmentFile } from '../segment/segment-files.ts';
-import { type ScanResult, scanFile } from '../segment/segment-scan.ts';
 import { type OfflineDirectory, strayLogs } from './offline-directory.ts';
+import { damagedOffsets, type ScanStep, scanPastDamage } from './scan-past-damage.ts';
 
 /** A torn tail is not reported as a problem, because the next startup truncates it. */
 export interface LogProblem {
   readonly log: string;
   readonly file: string | undefined;
   readonly position: number | undefined;
+  /** The offsets that cannot be read, if the problem is a damaged range. */
+  readonly offsets?: string | undefined;
   readonly reason: string;
 }
 
@@ -87,8 +89,8 @@ async function verifyLog(
   log: { readonly key: TopicIdPartition; readonly isActive: boolean },
 ): Promise<void> {
   const name = logName(log.key);
-  const addProblem = (reason: string, file?: string, position?: number): void => {
-    state.faults.push({ log: name, file, position, reason });
+  const addProblem = (reason: string, file?: string, position?: number, offsets?: string): void => {
+    state.faults.push({ log: name, file, position, offsets, reason });
   };
   const metadata = directory.store.metadata(log.key);
   if (metadata === undefined)
@@ -111,24 +113,20 @@ async function verifyLog(
     if (next !== undefined && file.baseOffset !== next) {
       addProblem(`the segment does not start at the expected offset ${next}`, file.path, 0);
     }
-    const end = await verifySegment(directory, {
-      key: log.key,
-      file,
-      metadata,
-      epoch,
-      state,
-      addProblem,
-    });
+    const check = { key: log.key, file, metadata, epoch, state, addProblem };
+    for await (const end of verifySegment(directory, check)) {
+      ({ nextOffset: next, epoch } = end);
+      if (end.kind !== 'bad') continue;
+      const isAbove = file.baseOffset === stored.segmentBase && end.position >= stored.position;
+      const isTail = at === files.length - 1 && (isAbove || file.baseOffset > stored.segmentBase);
+      const rest = { from: end.position, above: next };
+      if (isTail && !(log.isActive && (await mayContainValidBatch(directory, file, rest)))) {
+        state.torn.push(name);
+        break;
+      }
+      addProblem(end.reason ?? 'invalid batch', file.path, end.position, damagedOffsets(end));
+    }
     state.onProgress(state);
-    next = end.nextOffset ?? file.baseOffset;
-    epoch = end.epoch;
-    if (end.kind !== 'bad') continue;
-    const isAbove = file.baseOffset === stored.segmentBase && end.position >= stored.position;
-    const isTail = at === files.length - 1 && (isAbove || file.baseOffset > stored.segmentBase);
-    const rest = { from: end.position, above: next };
-    if (isTail && !(log.isActive && (await mayContainValidBatch(directory, file, rest))))
-      state.torn.push(name);
-    else addProblem(end.reason ?? 'invalid batch', file.path, end.position);
   }
   const end = metadata.checkpointEnd.offset;
   if ((next ?? metadata.logStartOffset) < end)
@@ -146,10 +144,10 @@ interface SegmentCheck {
   addProblem(reason: string, file?: string, position?: number): void;
 }
 
-async function verifySegment(
+async function* verifySegment(
   directory: OfflineDirectory,
   check: SegmentCheck,
-): Promise<ScanResult> {
+): AsyncGenerator<ScanStep> {
   const { key, file, metadata, state } = check;
   const indexed = new Map<number, number>();
   const segment = { baseOffset: file.baseOffset, bytes: file.bytes };
@@ -159,15 +157,8 @@ async function verifySegment(
   for (let at = 0; at < entries.length; at += 3)
     indexed.set(entries[at + 1] ?? 0, entries[at] ?? 0);
 
-  const range = {
-    from: 0,
-    to: file.bytes,
-    nextOffset: file.baseOffset,
-    epoch: check.epoch,
-    checkCrc: true,
-    stopAtUnreadable: true,
-  };
-  const end = await scanFile(directory.handles, file.path, range, ({ header, position }) => {
+  const scanned = { ...file, previousEpoch: check.epoch };
+  const steps = scanPastDamage(directory.handles, scanned, ({ header, position }) => {
     state.batches++;
     state.bytes += header.byteLength;
     const isRetained = header.baseOffset >= metadata.logStartOffset;
@@ -180,9 +171,13 @@ async function verifySegment(
     if (indexed.get(position) === header.baseOffset) indexed.delete(position);
     return 'continue';
   });
-  for (const position of indexed.keys()) {
-    if (end.kind === 'bad' && position >= end.position) continue;
-    check.addProblem('an index entry does not point to the start of a batch', file.path, position);
+  for await (const step of steps) {
+    yield step;
+    // Entries that point into a damaged range are not a problem of their own.
+    for (const position of step.kind === 'bad' ? indexed.keys() : [])
+      if (position >= step.position && position < (step.next?.position ?? Infinity))
+        indexed.delete(position);
   }
-  return end;
+  for (const position of indexed.keys())
+    check.addProblem('an index entry does not point to the start of a batch', file.path, position);
 }

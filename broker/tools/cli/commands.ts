@@ -240,7 +240,10 @@ export const commands: readonly LazyCommand[] = [
     clusterFeaturesCommand: ['cluster features', 'Show or upgrade the feature level.'],
   }),
   ...commandsIn(() => import('./log-commands.ts'), {
-    logDumpCommand: ['log dump', 'Print the batches or records of one log of a stopped node.'],
+    logDumpCommand: [
+      'log dump',
+      'Print the batches or records of one log of a stopped node, or of a quarantined one.',
+    ],
     logVerifyCommand: ['log verify', 'Check the logs of a stopped node for corruption.'],
   }),
   ...commandsIn(() => import('./backup-commands.ts'), {

@@ -7,12 +7,14 @@ import {
   exitCodes,
   UsageError,
 } from '../../../client/cli/command.ts';
-import { plural } from '../../../client/cli/output.ts';
+import { plural, type Row } from '../../../client/cli/output.ts';
+import { recordFields } from '../../../client/cli/record-json.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
+import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { dataFile, lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
-import { dumpLog } from '../../storage/inspect/log-dump.ts';
+import { type DumpLine, dumpLog } from '../../storage/inspect/log-dump.ts';
 import { type VerifyReport, verifyLogs } from '../../storage/inspect/log-verify.ts';
 import {
   existingStores,
@@ -20,7 +22,10 @@ import {
   strayLogs,
   withOfflineDirectory,
 } from '../../storage/inspect/offline-directory.ts';
+import { OverlayFileSystem } from '../../storage/inspect/overlay-file-system.ts';
 import { logName, parseLogName } from '../../storage/log-key.ts';
+import { HandlePool } from '../../storage/segment/handle-pool.ts';
+import { listSegmentFiles } from '../../storage/segment/segment-files.ts';
 
 const dataOption = {
   name: 'data',
@@ -49,8 +54,8 @@ export const logVerifyCommand: Command = {
       });
       if (faults.length > 0)
         context.output.rows(
-          ['log', 'file', 'position', 'reason'],
-          faults.map((fault) => ({ ...fault })),
+          ['log', 'file', 'position', 'offsets', 'reason'],
+          faults.map((fault) => ({ ...fault, offsets: fault.offsets })),
         );
       context.output.result(
         `Verified ${plural(logs, 'log')} (${plural(batches, 'batch', 'batches')}, ${plural(bytes, 'byte')}) and found ${plural(faults.length, 'problem')}.${torn.length === 0 ? '' : ` Torn tails: ${torn.join(', ')}.`}`,
@@ -77,61 +82,90 @@ function progressReporter({ output }: CommandContext): (progress: VerifyReport) 
 }
 
 export const logDumpCommand: Command = {
-  positionals: ['[log]'],
+  positionals: ['[log or folder]'],
   options: [
     dataOption,
-    { name: 'records', description: 'Print records instead of batches.' },
+    {
+      name: 'records',
+      description:
+        'Print records instead of batches. With --json, "produce --format ndjson" accepts them.',
+    },
     { name: 'from', value: 'OFFSET', description: 'First offset.', default: '0' },
     { name: 'to', value: 'OFFSET', description: 'Offset to stop before (default: the end).' },
   ],
   examples: [
     'highwater log dump --data ./data/node-1',
     'highwater log dump <topic id>-0 --records --data ./data/node-1 --json',
+    'highwater log dump ./data/node-1/quarantine/<name> --records',
   ],
-  run: (context) =>
-    withDataDirectory(context, async (directory) => {
-      const [name] = context.positionals;
-      if (name === undefined) {
-        const keys = [...directory.store.keys(), ...(await strayLogs(directory))];
-        context.output.rows(
-          ['log'],
-          keys.map((key) => ({ log: logName(key) })),
-        );
-        return exitCodes.ok;
+  run(context) {
+    const [name] = context.positionals;
+    if (name?.includes('/')) return dumpLooseFolder(context, resolve(name));
+    return withDataDirectory(context, async (directory) => {
+      if (name !== undefined) {
+        const key = await resolveLogKey(directory, name);
+        return dumpFolder(context, directory, `${directory.path}/logs/${logName(key)}`);
       }
-      const to = context.option('to');
-      const request = {
-        key: await resolveLogKey(directory, name),
-        from: parseOffset('from', context.option('from') ?? '0'),
-        to: to === undefined ? Number.MAX_SAFE_INTEGER : parseOffset('to', to),
-        what: context.has('records') ? ('records' as const) : ('batches' as const),
-        drain: () => context.output.write(''),
-      };
-      if (request.from > request.to)
-        throw new UsageError(`--from ${request.from} is greater than --to ${request.to}`);
-      let code: number = exitCodes.ok;
-      await dumpLog(directory, request, (line) => {
-        context.signal.throwIfAborted();
-        if ('bad' in line) code = exitCodes.checkFailed;
-        // Omit null fields, since any placeholder could be mistaken for a real value.
-        const fields = Object.entries(line).flatMap(([key, value]) =>
-          value === null ? [] : [[key, value] as const],
-        );
-        if (context.output.isJson) context.output.value(Object.fromEntries(fields));
-        else
-          context.output.print(
-            fields
-              .map(([key, value]) => `${key}=${escapeControlCharacters(String(value))}`)
-              .join(' '),
-          );
-      });
-      return code;
-    }),
+      const keys = [...directory.store.keys(), ...(await strayLogs(directory))];
+      context.output.rows(
+        ['log'],
+        keys.map((key) => ({ log: logName(key) })),
+      );
+      return exitCodes.ok;
+    });
+  },
 };
 
+/** Needs no data directory and takes no lock, so a quarantined log can be read while its node runs. */
+async function dumpLooseFolder(context: CommandContext, folder: string): Promise<number> {
+  const fs = new OverlayFileSystem(nodeFileSystem({}));
+  if (!(await fs.stat(folder))?.isDirectory || (await listSegmentFiles(fs, folder)).length === 0)
+    throw new UsageError(`${folder} is not a folder with the segment files of a log`);
+  const handles = new HandlePool(fs, 1);
+  try {
+    return await dumpFolder(context, { fs, handles }, folder);
+  } finally {
+    await handles.close();
+  }
+}
+
+async function dumpFolder(
+  context: CommandContext,
+  files: Pick<OfflineDirectory, 'fs' | 'handles'>,
+  folder: string,
+): Promise<number> {
+  const { output } = context;
+  const to = context.option('to');
+  const request = {
+    folder,
+    from: parseOffset('from', context.option('from') ?? '0'),
+    to: to === undefined ? Number.MAX_SAFE_INTEGER : parseOffset('to', to),
+    recordLine: context.has('records') ? recordLine : undefined,
+    drain: () => output.write(''),
+  };
+  if (request.from > request.to)
+    throw new UsageError(`--from ${request.from} is greater than --to ${request.to}`);
+  let code: number = exitCodes.ok;
+  await dumpLog(files, request, (line) => {
+    context.signal.throwIfAborted();
+    if ('bad' in line) code = exitCodes.checkFailed;
+    // Omit null fields, since any placeholder could be mistaken for a real value.
+    const fields = Object.entries(line).filter(([, value]) => value !== null);
+    if (output.isJson) output.value(Object.fromEntries(fields) as Row);
+    else output.print(fields.map(([key, value]) => `${key}=${formatValue(value)}`).join(' '));
+  });
+  return code;
+}
+
+function recordLine(record: RecordCursor): DumpLine {
+  const { offset, timestamp } = record;
+  const contents = { key: record.key(), value: record.value(), headers: record.headers() };
+  return recordFields({ offset, timestamp, ...contents });
+}
+
 /** Stops record contents from sending terminal escape sequences or forging lines of the dump. */
-function escapeControlCharacters(text: string): string {
-  return text.replaceAll(
+function formatValue(value: unknown): string {
+  return (typeof value === 'string' ? value : JSON.stringify(value)).replaceAll(
     /\p{Cc}/gu,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );

@@ -7,6 +7,7 @@ import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../../../proto/records/batch-header.ts';
 import { loadZstd } from '../../../../proto/records/compression/zstd.ts';
+import type { RecordCursor } from '../../../../proto/records/record-cursor.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
@@ -96,6 +97,14 @@ describe('verifyLogs', () => {
     expect(faults[0]).toMatchObject({ position: 261, reason: 'checksum mismatch' });
   });
 
+  it('reports every damaged range of a segment, and counts the batches between them', async () => {
+    const world = await withFourBatches();
+    await world.stop();
+    for (const at of [0, 2]) flipBit(world.disk, file, 8 * (at * payload + 1_000));
+    const faults = [{ offsets: '0 to 0' }, { offsets: '2 to 2' }];
+    expect(await verify(world)).toMatchObject({ batches: 2, faults });
+  });
+
   it('reports a missing first segment', async () => {
     const world = await stoppedNode();
     const disk = world.disk.mount(world.time.clock);
@@ -110,7 +119,8 @@ describe('verifyLogs', () => {
     const stop = new AbortController();
     const options = { signal: stop.signal, onProgress: () => stop.abort() };
     const report = await inspect(world, (directory) => verifyLogs(directory, options));
-    expect(report).toMatchObject({ logs: 1, batches: 1, faults: [{ position: 261 }] });
+    expect(report).toMatchObject({ logs: 1, faults: [{ position: 261 }] });
+    expect(report.batches).toBeLessThan(20);
   });
 
   it('reports a log folder without metadata', async () => {
@@ -178,10 +188,28 @@ describe('verifyLogs', () => {
 });
 
 describe('dumpLog', () => {
+  const recordLine = (record: RecordCursor) => ({
+    offset: record.offset,
+    value: record.value()?.toString(),
+  });
+
+  it('names a damaged range and goes on after it, but ignores damage outside the offsets asked for', async () => {
+    const world = await stoppedNode();
+    flipBit(world.disk, file, 8 * 400);
+    const dump = async (from: number, to: number) => {
+      const lines: unknown[] = [];
+      const onLine = (line: DumpLine) => lines.push(line['baseOffset'] ?? line['offsets']);
+      await inspect(world, (directory) => dumpLog(directory, { folder: path, from, to }, onLine));
+      return lines;
+    };
+    expect(await dump(0, 4)).toEqual([0, '1 to 1', 2, 3]);
+    expect([await dump(0, 1), await dump(2, 4)]).toEqual([[0], [2, 3]]);
+  });
+
   it('lists the batches in an offset range', async () => {
     const world = await stoppedNode();
     const lines: DumpLine[] = [];
-    const request = { key: keyOf(0), from: 10, to: 13, what: 'batches' } as const;
+    const request = { folder: path, from: 10, to: 13 } as const;
     await inspect(world, (directory) => dumpLog(directory, request, (line) => lines.push(line)));
     expect(lines.map((line) => line['baseOffset'])).toEqual([10, 11, 12]);
     expect(lines[0]).toMatchObject({ records: 1, leaderEpoch: 0, bytes: 261 });
@@ -198,7 +226,7 @@ describe('dumpLog', () => {
     await world.settle();
     await world.stop();
     const lines: DumpLine[] = [];
-    const request = { key: keyOf(0), from: 1, to: 2, what: 'records' } as const;
+    const request = { folder: path, from: 1, to: 2, recordLine };
     await inspect(world, (directory) => dumpLog(directory, request, (line) => lines.push(line)));
     expect(lines).toMatchObject([{ offset: 1, value: 'b'.repeat(1_000) }]);
   });
@@ -210,7 +238,7 @@ describe('dumpLog', () => {
     await world.stop();
     const events: unknown[] = [];
     const drain = () => Promise.resolve().then(() => void events.push('read'));
-    const request = { key: keyOf(0), from: 0, to: 5, what: 'batches', drain } as const;
+    const request = { folder: path, from: 0, to: 5, drain } as const;
     await inspect(world, (directory) =>
       dumpLog(directory, request, (line) => events.push(line['baseOffset'])),
     );
@@ -260,7 +288,7 @@ describe('withOfflineDirectory', () => {
     const report = await inspect(world, (directory) => verifyLogs(directory));
     expect(report).toMatchObject({ logs, batches: logs * batches, torn: [], faults: [] });
     const lines: DumpLine[] = [];
-    const request = { key: keyOf(0), from: 0, to: batches, what: 'batches' } as const;
+    const request = { folder: path, from: 0, to: batches } as const;
     await inspect(world, (directory) => dumpLog(directory, request, (line) => lines.push(line)));
     expect(lines).toHaveLength(batches);
     expect(await world.run(listFiles(world))).toEqual(before);

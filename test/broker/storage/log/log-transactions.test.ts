@@ -204,7 +204,7 @@ describe('transactions of a log', () => {
     const { clock } = world.time;
     const ports = { fs: world.disk.mount(clock), stores: world.stores.mount(clock), clock };
     const roles: unknown[] = [];
-    const request = { key: keyOf(0), from: 0, to: 3, what: 'batches' } as const;
+    const request = { folder: `/data/logs/${keyOf(0).topicId}-0`, from: 0, to: 3 };
     await world.run(
       withOfflineDirectory(ports, '/data', (directory) =>
         dumpLog(directory, request, (line) => roles.push(line['transaction'])),

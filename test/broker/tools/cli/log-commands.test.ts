@@ -6,6 +6,7 @@ import { logDumpCommand, logVerifyCommand } from '../../../../broker/tools/cli/l
 import type { Command } from '../../../../client/cli/command.ts';
 import { runCommand } from '../../../../client/cli/command-line.ts';
 import { consumeCommand } from '../../../../client/cli/commands/consume.ts';
+import { parseRecordJson } from '../../../../client/cli/record-json.ts';
 import { connect } from '../../../../client/connect.ts';
 import { lmdbKeyValueOpener } from '../../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
@@ -48,7 +49,7 @@ describe('highwater log', () => {
     const { data, log } = await stoppedWithRecords();
     const { code, output } = await run(logDumpCommand, log, '--records', '--data', data);
     expect(output).toContain(String.raw` key=\u009b2J value=é\u001b[2J\u000aoffset=1`);
-    expect(output).toMatch(/\noffset=1 timestamp=\d+ key=gone headers=\[\["by","me"\]\]\n$/);
+    expect(output).toMatch(/\noffset=1 timestamp=\d+ key=gone headers=\{"by":"me"\}\n$/);
     expect(code).toBe(0);
     expect(await run(logDumpCommand, '--data', data)).toEqual({ code: 0, output: `LOG\n${log}\n` });
     for (const args of [
@@ -58,6 +59,24 @@ describe('highwater log', () => {
       [log, '--from', '1', '--to', '0'],
     ])
       expect((await run(logDumpCommand, ...args, '--data', data)).code).toBe(2);
+  });
+
+  it('dump reads a folder by its path, in the format that produce accepts', {
+    tags: 'slow',
+  }, async () => {
+    const { data, log } = await stoppedWithRecords();
+    const { code, output } = await run(
+      logDumpCommand,
+      join(data, 'logs', log),
+      '--records',
+      '--json',
+    );
+    const lines = output.trim().split('\n');
+    expect(lines.map((line) => parseRecordJson(line, 'copy', 1))).toMatchObject([
+      { key: '\u009b2J', value: 'é\u001b[2J\noffset=1' },
+      { key: 'gone', value: null, headers: [['by', 'me']] },
+    ]);
+    expect([code, (await run(logDumpCommand, data)).code]).toEqual([0, 2]);
   });
 
   it('dump and verify report corruption and exit with code 4', async () => {
