@@ -75,6 +75,7 @@ export class ClusterRows {
     if (hidden.size === 0) return message;
     return {
       ...message,
+      nodes: message.nodes.map(withoutPartitionNames),
       topics: message.topics.filter(({ handle }) => !hidden.has(handle)),
       partitions: message.partitions.filter(({ topic }) => !hidden.has(topic)),
       replicas: message.replicas.filter(([topic]) => !hidden.has(topic)),
@@ -237,14 +238,18 @@ function voterStatus({ image, controller }: ClusterSample, id: NodeId): NodeRow[
   return controller === id ? 'active' : 'voter';
 }
 
+function withoutPartitionNames(node: NodeRow): NodeRow {
+  if (node.stats?.storage === undefined) return node;
+  const storage = { ...node.stats.storage, haltedPartitions: [], damagedOffsets: [] };
+  return { ...node, stats: { ...node.stats, storage } };
+}
+
 function toNodeStats(report: ReadTelemetryResponse): NodeStats {
-  const { ready, residentBytes, loopDelayUs, traffic, haltedReplicas, quarantinedLogs } = report;
+  const { ready, residentBytes, loopDelayUs, traffic, storage } = report;
   return {
     isReady: ready,
     coordinatorProblems: report.coordinatorProblems,
-    ...(haltedReplicas !== undefined && { haltedReplicas }),
-    ...(quarantinedLogs !== undefined && { quarantinedLogs }),
-    ...(report.damagedRanges !== undefined && { damagedRanges: report.damagedRanges }),
+    ...(storage && { storage }),
     ...(report.backup && {
       backup: {
         ageMs: report.backup.ageMs ?? null,

@@ -21,6 +21,7 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import { monitorLoopDelay } from '../metrics/loop-delay.ts';
 import type { NodeView } from '../metrics/node-view.ts';
+import { storageFindings } from '../replication/storage-findings.ts';
 
 export interface PeerTelemetryOptions extends PeerClientOptions {
   readonly nodeId: NodeId;
@@ -117,9 +118,10 @@ export function readLocalTelemetry(node: NodeView, consoleAddress: string): Read
       .coordinators()
       .flatMap((coordinator) => coordinator.failures())
       .map((failure) => describeCoordinatorFailure(node.nodeId, failure)),
-    haltedReplicas: node.maintenance()?.haltedReplicas().length || undefined,
-    quarantinedLogs: node.maintenance()?.quarantinedLogs || undefined,
-    damagedRanges: node.batchRepairs()?.unrepaired().length || undefined,
+    storage: storageFindings(
+      { maintenance: node.maintenance(), batchRepairs: node.batchRepairs() },
+      (topicId) => node.image()?.topics.get(topicId)?.name,
+    ),
     backup: node.backupStatus(),
     metadataFork: node.cluster().fork,
     roundTrips: node.roundTrips(),

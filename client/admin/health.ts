@@ -11,11 +11,7 @@ import { describeCoordinatorFailure } from '../../proto/model/coordinator-failur
 import { describeDegradation } from '../../proto/model/degradation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import {
-  describeDamagedRanges,
-  describeHaltedReplicas,
-  describeQuarantinedLogs,
-} from '../../proto/model/storage-findings.ts';
+import { storageNotes, storageProblems } from '../../proto/model/storage-findings.ts';
 import { topicState } from '../../proto/model/topic-state.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';
@@ -233,8 +229,7 @@ async function brokerProblems(
     return { problems: [`Broker ${nodeId} does not respond at ${address}.`] };
   const { storage } = response;
   const problems = [
-    ...describeHaltedReplicas(nodeId, storage?.haltedReplicas, storage?.haltedPartitions),
-    ...describeDamagedRanges(nodeId, storage?.damagedRanges, storage?.damagedOffsets),
+    ...storageProblems(nodeId, storage),
     ...(response.isDiskFull ? [`Broker ${nodeId} has a full disk and rejects writes.`] : []),
     ...partitionProblems(
       response.failingUploads ?? 0,
@@ -247,10 +242,7 @@ async function brokerProblems(
   return {
     problems,
     outages,
-    notes: [
-      ...describeQuarantinedLogs(nodeId, storage?.quarantinedLogs),
-      ...response.holdingQueues.map(describeHold),
-    ],
+    notes: [...storageNotes(nodeId, storage), ...response.holdingQueues.map(describeHold)],
     backup: response.backup,
   };
 }

@@ -11,6 +11,7 @@ import type { TopicPartition } from '../model/ids.ts';
 import type { QueueSettings } from '../model/queue-settings.ts';
 import type { Quota } from '../model/quotas.ts';
 import type { SettingDescription } from '../model/setting.ts';
+import type { StorageFindings } from '../model/storage-findings.ts';
 
 /** The first message of each stream. */
 export interface HelloMessage {
@@ -65,9 +66,7 @@ export interface NodeStats {
   readonly isReady: boolean;
   /** A description of each coordinator that the node cannot load. */
   readonly coordinatorProblems: readonly string[];
-  readonly haltedReplicas?: number;
-  readonly quarantinedLogs?: number;
-  readonly damagedRanges?: number;
+  readonly storage?: StorageFindings;
   /** Absent without a bucket. `ageMs` is that of the newest recovery point. */
   readonly backup?: {
     readonly ageMs: number | null;

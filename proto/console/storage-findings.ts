@@ -1,6 +1,5 @@
 /** The web console describes a broker's storage in the same words as health does. */
 export {
-  describeDamagedRanges,
-  describeHaltedReplicas,
-  describeQuarantinedLogs,
+  storageNotes,
+  storageProblems,
 } from '../model/storage-findings.ts';

@@ -11,37 +11,31 @@ export interface StorageFindings {
 
 const guide = 'docs/operations/damaged-storage.md';
 
-/** `examples` names some of the partitions, as far as the reader may see them. */
-export function describeHaltedReplicas(
-  nodeId: number,
-  count = 0,
-  examples: readonly string[] = [],
-): string[] {
+/** The findings that make the cluster degraded. */
+export function storageProblems(nodeId: number, findings: StorageFindings | undefined): string[] {
+  if (findings === undefined) return [];
+  const { haltedReplicas, haltedPartitions, damagedRanges, damagedOffsets } = findings;
+  const halted = `has halted ${counted(haltedReplicas, 'replica')}${listExamples(haltedReplicas, haltedPartitions)} with committed records that the leader lacks`;
+  const damaged = `has ${counted(damagedRanges, 'damaged range')} of records${listExamples(damagedRanges, damagedOffsets)} that no other replica has supplied`;
+  return [...(haltedReplicas > 0 ? [halted] : []), ...(damagedRanges > 0 ? [damaged] : [])].map(
+    (problem) => `Broker ${nodeId} ${problem}. See ${guide}.`,
+  );
+}
+
+/** The findings that do not affect the cluster's status. */
+export function storageNotes(nodeId: number, findings: StorageFindings | undefined): string[] {
+  const count = findings?.quarantinedLogs ?? 0;
   if (count === 0) return [];
-  const subject = `${count} ${count === 1 ? 'replica' : 'replicas'}${listExamples(count, examples)}`;
   return [
-    `Broker ${nodeId} has halted ${subject} with committed records that the leader lacks. See ${guide}.`,
+    `Broker ${nodeId} keeps ${counted(count, 'log')} in quarantine, for you to save or delete. See ${guide}.`,
   ];
 }
 
-export function describeDamagedRanges(
-  nodeId: number,
-  count = 0,
-  examples: readonly string[] = [],
-): string[] {
-  if (count === 0) return [];
-  const subject = `${count} damaged ${count === 1 ? 'range' : 'ranges'} of records${listExamples(count, examples)}`;
-  return [`Broker ${nodeId} has ${subject} that no other replica has supplied. See ${guide}.`];
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 function listExamples(count: number, examples: readonly string[]): string {
   const more = examples.length < count ? ' and more' : '';
   return examples.length === 0 ? '' : ` (${examples.join(', ')}${more})`;
-}
-
-export function describeQuarantinedLogs(nodeId: number, count = 0): string[] {
-  if (count === 0) return [];
-  return [
-    `Broker ${nodeId} keeps ${count} ${count === 1 ? 'log' : 'logs'} in quarantine, for you to save or delete. See ${guide}.`,
-  ];
 }

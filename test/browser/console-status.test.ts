@@ -188,13 +188,17 @@ describe.skipIf(browserPath === undefined)('web console during node start-up', (
       ...node,
       stats: node.stats && {
         ...node.stats,
-        haltedReplicas: 1,
-        quarantinedLogs: 2,
-        damagedRanges: 3,
+        storage: {
+          haltedReplicas: 1,
+          haltedPartitions: ['orders/0'],
+          quarantinedLogs: 2,
+          damagedRanges: 3,
+          damagedOffsets: [],
+        },
       },
     }));
     const page = await openWithFeed(cluster, { ...state, nodes });
-    await expectText(page, 'main', 'Broker 2 has halted 1 replica');
+    await expectText(page, 'main', 'Broker 2 has halted 1 replica (orders/0)');
     await expectText(page, 'main', 'Broker 2 keeps 2 logs in quarantine');
     await expectText(page, 'main', 'Broker 2 has 3 damaged ranges of records');
     const link = await page.locator('.problem a').first().getAttribute('href');

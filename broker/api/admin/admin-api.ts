@@ -7,15 +7,9 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import {
-  type NodeId,
-  type PartitionNumber,
-  type TopicId,
-  type TopicIdPartition,
-} from '../../../proto/model/ids.ts';
+import { type NodeId, type PartitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import type { SettingDescription } from '../../../proto/model/setting.ts';
-import type { StorageFindings } from '../../../proto/model/storage-findings.ts';
 import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
 import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
 import { topicState } from '../../../proto/model/topic-state.ts';
@@ -37,9 +31,9 @@ import {
 } from '../../coordinator/runtime/coordinator-runtime.ts';
 import type { QueueHolds } from '../../queue/queue-holds.ts';
 import { measurementDeadline } from '../../replication/lag-measurement.ts';
+import { storageFindings } from '../../replication/storage-findings.ts';
 import type { Operation, Resource } from '../../security/authorizer.ts';
 import type { BatchInspector } from '../../storage/compression/batch-inspector.ts';
-import { describeOffsets } from '../../storage/core/damaged-ranges.ts';
 import { type ApiDependencies, checkClientName, scopeRequestId } from '../admission.ts';
 import { checkNotInternal, type HostedPartitions, quoteName } from '../hosted-partitions.ts';
 import {
@@ -91,7 +85,6 @@ export interface BrokerConfig extends Pick<AdminApiOptions, 'nodeId' | 'settings
 type Permission = readonly [Operation, Resource];
 
 const maxHoldingQueues = 20;
-const maxNamedFindings = 5;
 /** How long a deletion waits for the backup to have the topic's last records. */
 const maxTailWaitMs = 10_000;
 
@@ -380,36 +373,13 @@ export class AdminApi {
       failedCoordinators: this.#options.coordinators.flatMap((each) => each.failures()),
       failingUploads: countFailingUploads(local?.replicas() ?? []) || undefined,
       holdingQueues,
-      storage: local && this.#storageFindings(context, local),
+      storage:
+        local &&
+        storageFindings(local, (topicId) => {
+          const name = this.#options.metadata.image.topics.get(topicId)?.name;
+          return name !== undefined && admission.maySeeTopic(context, name) ? name : undefined;
+        }),
       backup: backup && { ...backup, blocker: visibleBlocker(admission, context, backup.blocker) },
-    };
-  }
-
-  #storageFindings(
-    context: RequestContext,
-    { maintenance, batchRepairs }: LocalStorage,
-  ): StorageFindings | undefined {
-    const { admission, metadata } = this.#options;
-    const { quarantinedLogs } = maintenance;
-    const halted = maintenance.haltedReplicas();
-    const damaged = batchRepairs.unrepaired();
-    if (halted.length + quarantinedLogs + damaged.length === 0) return undefined;
-    const visibleName = ({ topicId, partition }: TopicIdPartition): string[] => {
-      const name = metadata.image.topics.get(topicId)?.name;
-      return name !== undefined && admission.maySeeTopic(context, name)
-        ? [`${name}/${partition}`]
-        : [];
-    };
-    return {
-      haltedReplicas: halted.length,
-      haltedPartitions: halted.slice(0, maxNamedFindings).flatMap(visibleName),
-      quarantinedLogs,
-      damagedRanges: damaged.length,
-      damagedOffsets: damaged
-        .slice(0, maxNamedFindings)
-        .flatMap((range) =>
-          visibleName(range).map((name) => `${describeOffsets(range)} of ${name}`),
-        ),
     };
   }
 

@@ -1,9 +1,5 @@
 /** The overview page: cluster health, nodes, partitions, recent events and traffic charts. */
-import {
-  describeDamagedRanges,
-  describeHaltedReplicas,
-  describeQuarantinedLogs,
-} from '../../../proto/console/storage-findings.ts';
+import { storageNotes, storageProblems } from '../../../proto/console/storage-findings.ts';
 import { EventList } from '../components/event-list.tsx';
 import { Toggle } from '../components/forms.tsx';
 import {
@@ -39,12 +35,9 @@ export function OverviewPage() {
   const running = cluster.nodes.filter(({ state }) => state !== 'fenced');
   const problems = running.flatMap(({ id, stats }) => [
     ...(stats?.coordinatorProblems ?? []),
-    ...describeHaltedReplicas(id, stats?.haltedReplicas),
-    ...describeDamagedRanges(id, stats?.damagedRanges),
+    ...storageProblems(id, stats?.storage),
   ]);
-  const notes = running.flatMap(({ id, stats }) =>
-    describeQuarantinedLogs(id, stats?.quarantinedLogs),
-  );
+  const notes = running.flatMap(({ id, stats }) => storageNotes(id, stats?.storage));
   return (
     <Page title="Overview">
       <SummaryTiles partitions={partitions} />

@@ -55,6 +55,26 @@ function countMapSteps(work: () => void): number {
 }
 
 describe('web console cluster view', () => {
+  it('names halted and damaged partitions only to viewers who may see every topic', () => {
+    const rows = new ClusterRows();
+    const storage = {
+      haltedReplicas: 1,
+      haltedPartitions: ['secret/0'],
+      quarantinedLogs: 0,
+      damagedRanges: 1,
+      damagedOffsets: ['offset 7 of secret/0'],
+    };
+    const sample = {
+      ...sampleOf(after(clusterOf(1), ...created.slice(0, 1))),
+      telemetry: () => ({ receivedAt: 0, report: { ...report, topics: [], storage } }),
+    };
+    runToEnd(rows.delta(sample));
+    const shown = (isVisible: boolean) => rows.restrict(rows.snapshot(sample), () => isVisible);
+    expect(shown(true).nodes[0]?.stats?.storage).toEqual(storage);
+    expect(shown(false).nodes[0]?.stats?.storage?.damagedRanges).toBe(1);
+    expect(JSON.stringify(shown(false))).not.toContain('secret');
+  });
+
   it('removes each deleted topic in constant time', { tags: 'slow' }, () => {
     const rows = new ClusterRows();
     const empty = clusterOf(1);

@@ -2,7 +2,7 @@
 import { type Reader, Writer, applyBrand, beginNested, beginPacked, checkEnd, checkListLimit, countValue, decodeMessage, readVarint64, writeVarint64 } from '../../../../codegen/runtime.ts';
 import { type PartitionNumber, type TopicId, partitionNumber as makePartitionNumber, topicId as makeTopicId } from '../../../../model/ids.ts';
 import { type Offset, offset as makeOffset } from '../../../../model/offset.ts';
-import { PeerRoundTrip } from '../../../highwater/v1/admin.ts';
+import { PeerRoundTrip, StorageFindings } from '../../../highwater/v1/admin.ts';
 
 export interface ReadTelemetryRequest {
 }
@@ -47,10 +47,8 @@ export interface ReadTelemetryResponse {
   readonly backup?: BackupTelemetry | undefined;
   /** Describes the fork that has halted the node's controller, if any. */
   readonly metadataFork?: string | undefined;
-  /** The numbers of halted replicas, quarantined logs and damaged ranges, if there are any. */
-  readonly haltedReplicas?: number | undefined;
-  readonly quarantinedLogs?: number | undefined;
-  readonly damagedRanges?: number | undefined;
+  /** Absent if there are none. */
+  readonly storage?: StorageFindings | undefined;
   readonly roundTrips: readonly PeerRoundTrip[];
 }
 
@@ -66,9 +64,7 @@ export const ReadTelemetryResponse = {
     for (const item of message.coordinatorProblems) writer.uint32(66).string(item);
     if (message.backup !== undefined) BackupTelemetry.write(message.backup, writer.uint32(74).fork()).ldelim();
     if (message.metadataFork !== undefined) writer.uint32(162).string(message.metadataFork);
-    if (message.haltedReplicas !== undefined) writer.uint32(240).uint32(message.haltedReplicas);
-    if (message.quarantinedLogs !== undefined) writer.uint32(248).uint32(message.quarantinedLogs);
-    if (message.damagedRanges !== undefined) writer.uint32(256).uint32(message.damagedRanges);
+    if (message.storage !== undefined) StorageFindings.write(message.storage, writer.uint32(242).fork()).ldelim();
     for (const item of message.roundTrips) PeerRoundTrip.write(item, writer.uint32(322).fork()).ldelim();
     return writer;
   },
@@ -86,9 +82,7 @@ export const ReadTelemetryResponse = {
     const coordinatorProblems_: string[] = [];
     let backup_: BackupTelemetry | undefined = undefined;
     let metadataFork_: string | undefined = undefined;
-    let haltedReplicas_: number | undefined = undefined;
-    let quarantinedLogs_: number | undefined = undefined;
-    let damagedRanges_: number | undefined = undefined;
+    let storage_: StorageFindings | undefined = undefined;
     const roundTrips_: PeerRoundTrip[] = [];
     while (reader.pos < end) {
       const tag = reader.tag();
@@ -103,15 +97,13 @@ export const ReadTelemetryResponse = {
         case 66: checkListLimit(coordinatorProblems_.length, 'coordinator_problems'); coordinatorProblems_.push(countValue(reader.string())); break;
         case 74: backup_ = BackupTelemetry.read(reader, beginNested(reader)); break;
         case 162: metadataFork_ = countValue(reader.string()); break;
-        case 240: haltedReplicas_ = reader.uint32(); break;
-        case 248: quarantinedLogs_ = reader.uint32(); break;
-        case 256: damagedRanges_ = reader.uint32(); break;
+        case 242: storage_ = StorageFindings.read(reader, beginNested(reader)); break;
         case 322: checkListLimit(roundTrips_.length, 'round_trips'); roundTrips_.push(PeerRoundTrip.read(reader, beginNested(reader))); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, haltedReplicas: haltedReplicas_, quarantinedLogs: quarantinedLogs_, damagedRanges: damagedRanges_, roundTrips: roundTrips_ };
+    return { http: http_, ready: ready_, residentBytes: residentBytes_, loopDelayUs: loopDelayUs_, traffic: traffic_, topics: topics_, diskFreeBytes: diskFreeBytes_, coordinatorProblems: coordinatorProblems_, backup: backup_, metadataFork: metadataFork_, storage: storage_, roundTrips: roundTrips_ };
   },
   decode(bytes: Uint8Array): ReadTelemetryResponse {
     return decodeMessage('ReadTelemetryResponse', bytes, (reader) => ReadTelemetryResponse.read(reader, reader.len));
