@@ -18,7 +18,13 @@ import type { MetadataSource } from './metadata-source.ts';
 
 interface StartedNode extends VotingNode {
   readonly broker: { readonly metadata: MetadataSource; readiness(): string[] } | undefined;
-  readonly controller: { readonly progress: ControllerProgress; readiness(): string[] } | undefined;
+  readonly controller:
+    | {
+        readonly progress: ControllerProgress;
+        readonly forks: { readonly problem: string | undefined };
+        readiness(): string[];
+      }
+    | undefined;
   readonly clusterIdCheck: ClusterIdCheck;
   readonly logger: Logger;
 }
@@ -43,9 +49,14 @@ export class NodeReadiness {
     const { broker, controller, clusterIdCheck } = this.#node;
     const { mismatch } = clusterIdCheck;
     if (mismatch !== undefined) return [mismatch];
-    if (broker === undefined) return controller?.readiness() ?? [];
-    const vote = this.#missingVote();
-    return [...broker.readiness(), ...(vote === undefined ? [] : [vote.reason])];
+    const vote = broker && this.#missingVote();
+    const reasons = [
+      ...((broker ?? controller)?.readiness() ?? []),
+      ...(vote ? [vote.reason] : []),
+    ];
+    // A node that is still starting would wait for the halted controllers for ever.
+    const fork = controller?.forks.problem;
+    return fork === undefined || reasons.length === 0 ? reasons : [fork];
   }
 
   get isReady(): boolean {

@@ -226,7 +226,7 @@ function addDegradationMetrics(registry: MetricsRegistry, node: NodeView): void 
 function addScrubCounters(registry: MetricsRegistry, node: NodeView): void {
   const rows: readonly (readonly [name: string, help: string, key: keyof MaintenanceCounts])[] = [
     ['scrubbed_bytes', 'Bytes re-read by the scrubber to detect corruption.', 'scrubbedBytes'],
-    ['corrupt_logs', 'Logs in which the scrubber found corruption.', 'damagesFound'],
+    ['corrupt_logs', 'Segments in which a scrub or a read found new corruption.', 'damagesFound'],
   ];
   for (const [name, help, key] of rows) {
     registry.counter(`highwater_${name}_total`, help, () => node.maintenance()?.counts[key] ?? 0);

@@ -27,8 +27,8 @@ export interface LogMaintenanceOptions {
   };
   /** Whether damaged batches are repaired in place, which any replica may be able to supply. */
   repairsBatches(): boolean;
-  /** Called after a scrub has found corruption. */
-  onDamage(driver: PartitionDriver, damage: FoundDamage): void;
+  /** Called after a scrub has found corruption. `isKnown` if a repair has already failed to mend it. */
+  onDamage(driver: PartitionDriver, damage: FoundDamage, isKnown: boolean): void;
   /** Called when a failed replica can accept writes again, or is needed for an election. */
   onRecoverable(driver: PartitionDriver): void;
 }
@@ -311,15 +311,17 @@ export class LogMaintenance {
 
   /** Scrubs the log, or only `path`. Resolves to true if it found corruption. */
   async #scrub(driver: PartitionDriver, throttle: TokenBucket, path?: string): Promise<boolean> {
-    const report = await this.#options.logs.scrub(driver, throttle, path, (damage) => {
-      this.#options.onDamage(driver, damage);
+    const { logs } = this.#options;
+    const report = await logs.scrub(driver, throttle, path, (damage) => {
+      const isKnown =
+        logs.get(driver)?.damagedRanges.some(({ from }) => from === damage.at) ?? false;
+      if (!isKnown) this.counts.damagesFound++;
+      this.#options.onDamage(driver, damage, isKnown);
       // Damage that cannot be repaired must not hide damage that can.
       return this.#options.repairsBatches();
     });
     this.counts.scrubbedBytes += report?.bytes ?? 0;
-    if (report?.damage === undefined) return false;
-    this.counts.damagesFound++;
-    return true;
+    return report?.damage !== undefined;
   }
 }
 

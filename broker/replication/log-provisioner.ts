@@ -120,7 +120,8 @@ export class LogProvisioner {
     const { logs, logger } = this.#options;
     const path = await logs.quarantine(key);
     if (path === undefined) return;
-    const message = 'Quarantined a log that the metadata does not assign to this broker.';
+    const message =
+      'Quarantined a log that the current metadata does not account for. See docs/operations/damaged-storage.md.';
     logger.warn('log-quarantined', message, { log: logName(key), path });
   }
 

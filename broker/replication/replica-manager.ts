@@ -116,7 +116,7 @@ export class ReplicaManager {
       topicName: (topicId) => this.#image?.topics.get(topicId)?.name,
       hosted: this,
       repairsBatches: () => this.#repairsBatches,
-      onDamage: (driver, damage) => this.#enqueue(() => this.#onCorruption(driver, damage)),
+      onDamage: (...found) => this.#enqueue(() => this.#onCorruption(...found)),
       onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),
     });
   }
@@ -269,16 +269,21 @@ export class ReplicaManager {
   }
 
   /** Starts a repair. Without a replica to copy from, keeps serving the intact records instead. */
-  async #onCorruption(driver: PartitionDriver, damage: FoundDamage): Promise<void> {
+  async #onCorruption(
+    driver: PartitionDriver,
+    damage: FoundDamage,
+    isKnown: boolean,
+  ): Promise<void> {
     const { topicId, partition } = driver;
     const mayRepair = this.#repairsBatches || hasRepairSource(driver);
-    this.#options.logger.error(
-      'log-damaged',
-      mayRepair
-        ? 'Found corruption in a log; looking for an intact copy of the affected records.'
-        : 'Found corruption in a log, and no other replica is in sync to repair it from. The intact records are still served.',
-      { topicId, partition, ...damage },
-    );
+    if (!isKnown)
+      this.#options.logger.error(
+        'log-damaged',
+        mayRepair
+          ? 'Found corruption in a log; looking for an intact copy of the affected records.'
+          : 'Found corruption in a log, and no other replica is in sync to repair it from. The intact records are still served.',
+        { topic: this.#image?.topics.get(topicId)?.name, topicId, partition, ...damage },
+      );
     if (!mayRepair) return driver.log.corruptFiles.requeue(damage.path);
     const log = this.#assignment(driver) && this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;

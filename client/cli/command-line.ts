@@ -179,7 +179,7 @@ function reportFailure(caught: unknown, { command, args, host, output }: Invocat
   if (error.code === 'CONTROLLER_NOT_AVAILABLE') {
     output.note(
       error.details['unregistered'] === undefined
-        ? 'No controller is active. A majority of the voters must be running.'
+        ? 'No controller is active. A majority of the voters must be running. If it is, run "highwater cluster health".'
         : 'The broker cannot reach an active controller (which needs a majority of the voters), or its registration was rejected. Check /readyz and the log of that node.',
     );
     return exitCodes.unreachable;

@@ -165,7 +165,7 @@ async function warnIfNoController(
   const cluster = await admin.describeCluster({ signal }).catch(() => undefined);
   if (cluster !== undefined && cluster.controller === undefined)
     output.note(
-      'No controller is active. Metadata changes and leader elections are blocked until a majority of the voters is up.',
+      'No controller is active. Metadata changes and leader elections are blocked until a majority of the voters is up. If it is, run "highwater cluster health".',
     );
 }
 

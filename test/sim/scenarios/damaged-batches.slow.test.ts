@@ -268,6 +268,10 @@ describe('records of which no replica has a copy', () => {
     const health = await scene.run(scene.client.admin.health());
     expect(health.status).toBe('degraded');
     expect(health.problems[0]).toMatch('1 damaged range of records (offset 20 of t/0)');
+    // Later scrubs find the same damage, which is no news.
+    const reports = scene.world.reached.get('log-damaged');
+    await scene.time.advance(130_000);
+    expect(scene.world.reached.get('log-damaged')).toBe(reports);
     await scene.run(scene.client.admin.deleteRecords({ topic: 't', partition: 0, before: 21n }));
     scene.written.get('t')?.splice(0, 21);
     await scene.expectRepaired();

@@ -129,6 +129,8 @@ export async function expectForkHalts(isCompacted: boolean): Promise<void> {
     for (const problem of forks())
       match(problem ?? '', /nodes 1, 3 have history \w{8} at revision \d+/);
     strictEqual(await createScraper(world)(node(1), 'metadata_forked'), 1);
+    for (const { running } of cluster.nodes)
+      for (const reason of running?.readiness.reasons ?? []) match(reason, /forked-metadata/);
   };
   await expectHalted();
   const { status, problems } = await run(client.admin.health());
