@@ -57,16 +57,23 @@ export class DistanceCheck {
 
   #judge(peer: NodeId): (ShortTimeout & { readonly neededMs: number })[] {
     const { config, isVoter } = this.#options;
-    const roundTripMs = this.#settledMs.get(peer) ?? 0;
-    return timeouts.flatMap(({ setting, key, voters, roundTrips, harm }) => {
-      const neededMs = roundTrips * roundTripMs;
-      if (neededMs <= config[key] || [config.nodeId, peer].filter(isVoter).length < voters)
-        return [];
-      // The margin keeps the warning from returning when the round trip varies a little.
-      const recommendedMs = Math.ceil((1.2 * neededMs) / 500) * 500;
-      const distance = `${Number(roundTripMs.toPrecision(2))} ms between nodes ${config.nodeId} and ${peer}`;
-      const reason = `${setting} is ${config[key]}, which is too short for the round trip of ${distance}. ${harm} Set ${setting} to ${recommendedMs} on every node.`;
-      return [{ setting, recommendedMs, reason, neededMs }];
-    });
+    const voters = [config.nodeId, peer].filter(isVoter).length;
+    return judgeDistance(config, { peer, voters, roundTripMs: this.#settledMs.get(peer) ?? 0 });
   }
+}
+
+/** The timeouts that are too short for a link, of whose two ends `voters` are voters. */
+export function judgeDistance(
+  config: DistanceCheckOptions['config'],
+  link: { readonly peer: number; readonly voters: number; readonly roundTripMs: number },
+): (ShortTimeout & { readonly neededMs: number })[] {
+  return timeouts.flatMap(({ setting, key, voters, roundTrips, harm }) => {
+    const neededMs = roundTrips * link.roundTripMs;
+    if (neededMs <= config[key] || link.voters < voters) return [];
+    // The margin keeps the warning from returning when the round trip varies a little.
+    const recommendedMs = Math.ceil((1.2 * neededMs) / 500) * 500;
+    const distance = `${Number(link.roundTripMs.toPrecision(2))} ms between nodes ${config.nodeId} and ${link.peer}`;
+    const reason = `${setting} is ${config[key]}, which is too short for the round trip of ${distance}. ${harm} Set ${setting} to ${recommendedMs} on every node.`;
+    return [{ setting, recommendedMs, reason, neededMs }];
+  });
 }

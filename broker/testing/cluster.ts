@@ -18,6 +18,7 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { endOfTick } from '../../proto/runtime/tick.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
+import { distanceWarnings } from './dev/distance-warnings.ts';
 import {
   type DevLayout,
   type DevNode,
@@ -104,7 +105,7 @@ export class Cluster implements AsyncDisposable {
   static async start(
     options: ClusterOptions = {},
     signal?: AbortSignal,
-    onFailure: OnFailure = (failure) => process.emitWarning(failure.message),
+    warn = (message: string): void => process.emitWarning(message),
   ): Promise<Cluster> {
     rejectFakeTimers();
     const { nodes = 1 } = validateOptions(options, 'startCluster');
@@ -119,18 +120,27 @@ export class Cluster implements AsyncDisposable {
       devNodeCount(options.data, options.nodes),
       options.network === undefined ? 'if-described' : 'always',
     );
+    for (const warning of distanceWarnings(network, options.settings)) warn(warning);
     const directory = options.data ?? mkdtempSync(join(tmpdir(), 'highwater-'));
     const layout = await devLayout(directory, {
       count: options.nodes,
       ...(options.port === undefined ? {} : { port: options.port }),
     });
-    const cluster = new Cluster({ layout, directory, network }, options, onFailure);
+    const cluster = new Cluster({ layout, directory, network }, options, ({ message }) =>
+      warn(message),
+    );
+    // Nodes that cannot reach each other never finish starting.
+    const stop = (): void => cluster.#stop.abort();
+    signal?.addEventListener('abort', stop);
     try {
+      if (signal?.aborted === true) stop();
       await Promise.all(cluster.#layout.nodes.map(({ id }) => cluster.restart(id)));
       await cluster.#ready(signal);
     } catch (caught) {
       await cluster.close();
       throw caught;
+    } finally {
+      signal?.removeEventListener('abort', stop);
     }
     return cluster;
   }
@@ -306,6 +316,7 @@ export class Cluster implements AsyncDisposable {
     const config = createNodeConfig({
       'log-level': 'silent',
       'disk-reserve-bytes': '0',
+      rack: this.network.rackOf(node.id),
       ...Object.fromEntries(devSettings(this.#layout, node)),
       ...this.#options.settings,
     });

@@ -121,6 +121,7 @@ export class Network {
    */
   readonly hasClientLinks: boolean = true;
   readonly #nodes: readonly number[];
+  readonly #hasSites: boolean;
   readonly #routesFrom = new Map<Host, ReadonlyMap<Host, Route>>();
   readonly #watchers = new Set<(reset: readonly Route[]) => void>();
 
@@ -134,6 +135,7 @@ export class Network {
     clientLinks: 'always' | 'if-described' = 'always',
   ) {
     const { preset, links } = expand(description ?? 'local');
+    this.#hasSites = preset !== networkPresets.local;
     this.#nodes = Array.from({ length: nodeCount }, (_, index) => index + 1);
     const hosts: Host[] = [...this.#nodes, 'client'];
     for (const from of hosts) {
@@ -147,6 +149,14 @@ export class Network {
       clientLinks === 'always' ||
       preset.clientMs !== undefined ||
       links.some((link) => this.#routesOf(link).some(isClientRoute));
+  }
+
+  /**
+   * The node's site, as the value of its `rack` setting. Empty on `local`.
+   * @internal
+   */
+  rackOf(node: number): string {
+    return this.#hasSites ? `site-${((node - 1) % 3) + 1}` : '';
   }
 
   /** Changes the delay, jitter or bandwidth of links. */

@@ -55,6 +55,8 @@ describe('an in-process cluster on a network', () => {
     await using cluster = await startCluster({ network: 'regions' });
     await using client = await connect({ brokers: cluster.brokers });
     const send = await createTopic(client);
+    const { brokers } = await client.admin.describeCluster();
+    expect(brokers.map(({ rack }) => rack)).toEqual(['site-1', 'site-2', 'site-3']);
     await expectRoundTrips(1, 30, () => send('semi-sync'));
     await expectRoundTrips(1, 60, () => send('all'));
     cluster.network.set({ between: ['client', 1], roundTrip: 100 });

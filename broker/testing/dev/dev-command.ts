@@ -9,6 +9,7 @@ import {
 } from '../../../client/cli/command.ts';
 import { defaultBrokers } from '../../../client/cli/default-brokers.ts';
 import type { Output } from '../../../client/cli/output.ts';
+import { configOption, parseSettings } from '../../../client/cli/settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import {
   Network,
@@ -17,6 +18,7 @@ import {
   networkPresets,
   parseNetwork,
 } from '../../../proto/model/network.ts';
+import { nodeSettings } from '../../../proto/model/node-settings.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { Cluster } from '../cluster.ts';
@@ -24,6 +26,7 @@ import { ProcessNetwork } from '../faults/process-network.ts';
 import { ProcessNode } from '../process-node.ts';
 import { InProcessControl, ProcessControl } from './cluster-control.ts';
 import { type LessonHost, startConsoleProxy } from './console-proxy.ts';
+import { distanceWarnings } from './distance-warnings.ts';
 import {
   type DevLayout,
   defaultClientPort,
@@ -80,6 +83,7 @@ const usage: Omit<Command, 'run'> = {
       description:
         'Change a link of that network, as in 1-3:80ms,jitter=5ms,bandwidth=10MB/s. An end is a node ID, "nodes" or "client". 1-to-3:40ms delays one direction. Repeatable.',
     },
+    configOption('Change a setting on every node. "highwater server --help" lists them.'),
   ],
   examples: [
     'highwater dev',
@@ -87,6 +91,7 @@ const usage: Omit<Command, 'run'> = {
     'highwater dev --nodes 1',
     'highwater dev --network regions',
     'highwater dev --network zones --link 3-nodes:140ms --link client-nodes:20ms',
+    'highwater dev --link nodes-nodes:300ms --config session-ms=3000',
   ],
 };
 
@@ -121,21 +126,22 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
   const network = readNetwork(context, data);
   const options = {
     ...(network === undefined ? {} : { network }),
+    settings: readSettings(context),
     port: await firstPort(context, data),
     ...(count === undefined ? {} : { nodes: count }),
     ...(data === undefined ? {} : { data: resolve(data) }),
   };
   const timeout = AbortSignal.timeout(readyTimeoutMs);
   try {
-    return await Cluster.start(options, AbortSignal.any([context.signal, timeout]), ({ message }) =>
+    return await Cluster.start(options, AbortSignal.any([context.signal, timeout]), (message) =>
       context.output.note(message),
     );
   } catch (caught) {
-    if (HighwaterError.from(caught).code !== 'CANCELLED') throw caught;
+    if (!['CANCELLED', 'CLOSED'].includes(HighwaterError.from(caught).code)) throw caught;
     if (!timeout.aborted) return undefined;
     throw new HighwaterError(
       'DEADLINE_EXCEEDED',
-      'the nodes were not ready after 60 s; if some have lost their data, choose another --data',
+      `the nodes were not ready after 60 s; ${network === undefined ? '' : 'a --link may be too slow for them; '}if some have lost their data, choose another --data`,
     );
   }
 }
@@ -143,7 +149,12 @@ async function startInProcess(context: CommandContext): Promise<Cluster | undefi
 async function runProcesses(context: CommandContext, lessons?: LessonHost): Promise<number> {
   const directory = resolve(context.option('data') ?? './data');
   const count = nodeCount(context);
-  const network = readNetwork(context, directory);
+  const network = new ProcessNetwork(
+    readNetwork(context, directory),
+    devNodeCount(directory, count),
+  );
+  const settings = readSettings(context);
+  for (const warning of distanceWarnings(network, settings)) context.output.note(warning);
   const port = await firstPort(context, directory);
   const layout = await devLayout(directory, { count, port });
   const lock = await nodeFileSystem({}).lock(join(directory, 'cluster.lock'));
@@ -153,7 +164,7 @@ async function runProcesses(context: CommandContext, lessons?: LessonHost): Prom
       `the cluster in ${directory} is already running; stop it first, or choose another --data`,
     );
   try {
-    const cluster = startProcesses(layout, directory, network);
+    const cluster = startProcesses(layout, directory, { network, settings });
     try {
       return await serveProcesses(context, layout, cluster, lessons);
     } finally {
@@ -294,6 +305,10 @@ function readNetwork(
   }
 }
 
+function readSettings(context: CommandContext): Record<string, string> {
+  return Object.fromEntries(parseSettings(context, nodeSettings));
+}
+
 function nodeCount(context: CommandContext): number | undefined {
   const text = context.option('nodes');
   if (text === undefined) return undefined;
@@ -314,14 +329,17 @@ const shutdownTimeoutMs = 20_000;
 function startProcesses(
   layout: DevLayout,
   directory: string,
-  description: NetworkDescription | undefined,
+  { network, settings }: { network: ProcessNetwork; settings: Record<string, string> },
 ): DevProcesses {
-  const network = new ProcessNetwork(description, layout.nodes.length);
   const nodes = layout.nodes.map(
     (node) =>
       new ProcessNode({
         id: node.id,
-        settings: devSettings(layout, node),
+        settings: new Map([
+          ['rack', network.rackOf(node.id)],
+          ...devSettings(layout, node),
+          ...Object.entries(settings),
+        ]),
         logPath: join(directory, `node-${node.id}.log`),
         network,
       }),

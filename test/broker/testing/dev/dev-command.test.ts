@@ -39,7 +39,7 @@ function runDev(data: string, ...args: string[]) {
     stop.abort();
     await code;
   });
-  return { text, code };
+  return { text, code, stop };
 }
 
 describe('highwater dev', () => {
@@ -81,6 +81,22 @@ describe('highwater dev', () => {
       const startMs = performance.now();
       await client.admin.describeCluster();
       expect(performance.now() - startMs).toBeGreaterThanOrEqual(99);
+    },
+  );
+
+  it.each([[[]], [['--processes']]])(
+    'names the timeouts for a link that is too long to connect, and stops on Ctrl-C, with %j',
+    { tags: 'slow' },
+    async (mode) => {
+      const data = join((await oneNode()).data, 'new');
+      const args = ['--link', '1-3:10s', '--config', 'election-ms=30s', '-c', 'session-ms=40s'];
+      const { text, code, stop } = runDev(data, ...mode, ...args);
+      await expect.poll(() => existsSync(join(data, 'node-3'))).toBe(true);
+      expect(text.err).toMatch(
+        /^session-ms is 40000, .* Set session-ms to 96000 on every node.\n$/,
+      );
+      stop.abort();
+      expect(await code).toBe(0);
     },
   );
 
