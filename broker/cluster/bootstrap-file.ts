@@ -71,7 +71,7 @@ export function raftStateLostError(path: string): HighwaterError {
   return damagedFile(
     `${path}/meta`,
     "has lost this controller's Raft state and the metadata of its logs",
-    'Restore it, or move the data directory away, start with an empty one and add the node as a new voter with "highwater cluster replace"',
+    'Put it back if it was moved, but never from a backup. Otherwise move the data directory away, start with an empty one and add the node as a new voter with "highwater cluster replace"',
   );
 }
 

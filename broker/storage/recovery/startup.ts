@@ -137,8 +137,8 @@ async function findLogsWithoutFolder(
   if (gone.length === 0) return missing;
   throw damagedFile(
     `${path}/logs`,
-    `is empty, but ${gone.length} logs had records there`,
-    'Restore it or mount its disk. If the data is lost, move this data directory away and start with an empty one',
+    `is empty, but ${gone.length} ${gone.length === 1 ? 'log' : 'logs'} had records there`,
+    'Mount its disk, or put it back if it was moved. If the data is lost, move this data directory away and start with an empty one',
   );
 }
 

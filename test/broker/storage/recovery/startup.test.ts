@@ -294,7 +294,7 @@ describe('storage startup with missing files', () => {
     await world.run(fs.makeDirectory('/data/quarantine'));
     const name = logName(keyOf(0));
     await world.run(fs.rename(`/data/logs/${name}`, `/data/quarantine/${name}-1`));
-    await expect(world.start()).rejects.toThrow('is empty, but 1 logs had records there');
+    await expect(world.start()).rejects.toThrow('is empty, but 1 log had records there');
   });
 
   it('succeeds when the operator has quarantined all logs', async () => {
