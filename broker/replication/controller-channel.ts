@@ -118,6 +118,7 @@ export class ControllerChannel {
       lastEpochStart: last?.startOffset,
       logStart: log.startOffset,
       suspect,
+      repairing: log.isRepairing || undefined,
     });
     this.#openElections.set(replica, leaderEpoch);
     this.#schedule();

@@ -119,6 +119,17 @@ export class ReplicaLog implements LogListener {
     return this.#log.damage !== undefined;
   }
 
+  /**
+   * Whether the log awaits batches for which it has yet to ask every other replica. A lost end counts
+   * only until the first attempt, since it is a loss of storage like any other.
+   */
+  get isRepairing(): boolean {
+    const { awaitsBatches, damagedRanges: ranges, logEndOffset } = this.#log;
+    const isPending =
+      ranges.every(({ to }) => to < logEndOffset) && ranges.some((range) => range.mayHaveCopy);
+    return awaitsBatches && (ranges.length === 0 || isPending);
+  }
+
   get isOutdated(): boolean {
     return this.#log.origin?.kind === 'outdated';
   }

@@ -329,10 +329,12 @@ export class ReplicaManager {
       return this.#markDamaged(log, next.at, true);
     if (next.kind !== 'whole') return;
     driver?.log.corruptFiles.clear();
-    // A log that has lost its end stays suspect until it has caught up.
-    if (awaitsBatches && !damage?.isRepairable) await log.markDamage(log.logEndOffset);
-    else if (awaitsBatches) await log.clearDamage();
-    if (replica.isSuspended) await this.#replace(log.key);
+    if (replica.isSuspended)
+      await this.#replace(log.key, async () => {
+        // A log that has lost its end stays suspect until it has caught up.
+        if (awaitsBatches)
+          await (damage?.isRepairable ? log.clearDamage() : log.markDamage(log.logEndOffset));
+      });
     else if (driver !== undefined && hasFailedLog(driver)) await this.#reopen(driver);
   }
 

@@ -274,6 +274,8 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectLastCopyKept('end'),
     (module) => module.expectLastCopyKept('journal', { 'cleanup.policy': 'compact' }),
     (module) => module.expectEndFoundPastForeignBatches(),
+    (module) => module.expectElectionAwaitsRepair(),
+    (module) => module.expectForeignBatchesReplaced(true),
   ]),
   {
     name: 'lost-logs',

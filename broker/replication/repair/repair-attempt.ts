@@ -101,7 +101,8 @@ export class RepairAttempt {
     }
     // Waits for a truncation in progress, whose half-removed files look damaged.
     const isCurrent = await this.#log.runOperation(() => Promise.resolve(this.#files.isCurrent));
-    return this.#hasChangedFiles || !isCurrent ? 'changed' : unrepaired;
+    if (this.#hasChangedFiles || !isCurrent) return 'changed';
+    return unrepaired.map((range) => ({ ...range, mayHaveCopy: this.#silent.size > 0 }));
   }
 
   /** Replaces all records with the leader's. Until then the log can supply those that the leader lacks. */
@@ -177,10 +178,16 @@ export class RepairAttempt {
       maxCopyBytes,
       Math.max(1, (range.endPosition ?? Infinity) - range.position),
     );
+    const firsts: { source: NodeId; copy: ReceivedCopy }[] = [];
     for (const source of this.#peers.nodes) {
       const copy = await this.#fetch(source, range, maxBytes, replies);
-      if (copy !== undefined && (await this.#trySplice(source, range, copy))) return copy;
+      if (copy === undefined) continue;
+      if (range.position === 0 && copy.to < range.to) firsts.push({ source, copy });
+      else if (await this.#trySplice(source, range, copy)) return copy;
     }
+    // At the start of a file, a misplaced block of another log looks valid. But it soon ends in damage.
+    for (const { source, copy } of firsts.sort((a, b) => b.copy.bytes.length - a.copy.bytes.length))
+      if (await this.#trySplice(source, range, copy)) return copy;
     return undefined;
   }
 
@@ -307,7 +314,8 @@ export class RepairAttempt {
     if (leaderEpoch === undefined || this.#silent.has(source) || !this.#files.isCurrent)
       return undefined;
     const response = await this.#peers.copy(source, { offset: span.from, leaderEpoch, maxBytes });
-    if (response === undefined) return void this.#silent.add(source);
+    if (response === undefined || response.status === 'unspecified')
+      return void this.#silent.add(source);
     replies?.set(source, response);
     const copy = verifyCopy(response.batches, span, this.#log.epochs);
     return copy && { ...copy, isCompacted: response.isCompacted, version: response.version };

@@ -43,6 +43,8 @@ export interface DamagedRange {
   readonly endPosition: number | undefined;
   /** The intact batches on either side. */
   readonly neighbours: readonly BatchId[];
+  /** Set by an attempt at repair to which some replica did not respond. */
+  readonly mayHaveCopy?: boolean;
 }
 
 /** The unit in which disks lose and misplace writes. */

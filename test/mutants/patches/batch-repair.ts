@@ -76,6 +76,20 @@ export const batchRepairMutants: readonly Mutant[] = [
     'true',
   ),
   mutant(
+    'elect-during-repair',
+    'An election counts a replica as lost although its batches can still be repaired.',
+    'controller/state/core/elections/election.ts',
+    '&& isRepairing !== true',
+    '',
+  ),
+  mutant(
+    'take-first-copy',
+    'A replica takes the misplaced batches at the start of the file of another.',
+    'broker/replication/repair/repair-attempt.ts',
+    'range.position === 0 && copy.to < range.to',
+    'false',
+  ),
+  mutant(
     'register-as-suspect',
     'The controller goes on distrusting a replica whose batches were repaired.',
     'broker/storage/log-metadata.ts',

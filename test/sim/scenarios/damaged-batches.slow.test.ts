@@ -4,6 +4,7 @@ import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
 import {
   damagerOf,
+  expectElectionAwaitsRepair,
   expectEndFoundPastForeignBatches,
   expectEpochStartRepaired,
   expectForeignBatchesReplaced,
@@ -144,7 +145,12 @@ describe('a damaged replica', () => {
     await expectRecovery(scene);
   });
 
-  it('does not keep valid batches that came from another log', expectForeignBatchesReplaced);
+  it('does not keep valid batches that came from another log', () =>
+    expectForeignBatchesReplaced());
+
+  it('does not pass them on to another replica', () => expectForeignBatchesReplaced(true));
+
+  it('holds up an election that a shorter log would win', expectElectionAwaitsRepair);
 
   it('drops a damaged tail that was never committed', expectUncommittedTailDropped);
 

@@ -81,7 +81,7 @@ export async function expectEpochStartRepaired(): Promise<void> {
 }
 
 /** A block of another topic, whose batches have the same offsets and sizes, lands at a file's start. */
-export async function expectForeignBatchesReplaced(): Promise<void> {
+export async function expectForeignBatchesReplaced(isAskedFor = false): Promise<void> {
   const scene = await startDamageScene({ t: {}, other: {} });
   for (let at = 10; at < 40; at++)
     for (const topic of ['t', 'other'])
@@ -90,6 +90,12 @@ export async function expectForeignBatchesReplaced(): Promise<void> {
   const [node] = scene.brokers;
   const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
   overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 0, foreign.subarray(0, 4_096));
+  if (isAskedFor) {
+    // Another replica needs those batches before the first has found out.
+    const [, other] = scene.brokers;
+    node.overrides.set('cleaner-check-ms', '1000');
+    deleteFile(other.disk, scene.batches(other, 't')[0]?.path ?? '');
+  }
   await expectRecovery(scene);
 }
 
@@ -317,5 +323,25 @@ export async function expectOutdatedLogKept(): Promise<void> {
   await emptyCaches(scene);
   follower.loseDisk(earlier);
   for (const node of [leader, other]) damagerOf(scene, node)(0);
+  await expectRecovery(scene);
+}
+
+/**
+ * After a full outage, one eligible replica has lost its last records unnoticed, and the other has a
+ * damaged batch. The third has the only copy of that, and returns last.
+ */
+export async function expectElectionAwaitsRepair(): Promise<void> {
+  const scene = await withBatches();
+  const [damaged, rolledBack, late] = scene.brokers;
+  const earlier = copyStorage(rolledBack);
+  for (let at = 40; at < 50; at++) await scene.send('t', record(at));
+  late.kill();
+  await scene.time.advance(500);
+  for (const node of [damaged, rolledBack]) node.kill();
+  await scene.time.advance(500);
+  rolledBack.loseDisk(earlier);
+  damagerOf(scene, damaged)(45);
+  for (const node of [damaged, rolledBack]) node.start();
+  await scene.time.advance(5_000);
   await expectRecovery(scene);
 }

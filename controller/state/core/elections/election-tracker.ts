@@ -113,6 +113,7 @@ export interface PartitionReport {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly suspect: boolean;
+  readonly repairing?: boolean | undefined;
   readonly lastEpoch?: LeaderEpoch | undefined;
   readonly lastEpochStart?: Offset | undefined;
   readonly logStart: Offset;
@@ -192,6 +193,7 @@ export function recordReports(
       verifiedEpoch,
       storedEnd,
       isSuspect,
+      isRepairing: report.repairing,
       lastEpoch,
       lastEpochStart,
       logStart: report.logStart,

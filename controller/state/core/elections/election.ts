@@ -59,6 +59,8 @@ export interface ElectionReport {
   readonly verifiedEpoch: LeaderEpoch;
   readonly storedEnd: Offset;
   readonly isSuspect: boolean;
+  /** Its damaged batches may yet be repaired, after which it reports again with all of its log. */
+  readonly isRepairing?: boolean | undefined;
   /** The epoch of the last record. Undefined for an empty log. */
   readonly lastEpoch?: LeaderEpoch | undefined;
   /** Where the records of that epoch begin. */
@@ -201,9 +203,12 @@ function allAccountedFor(
   responders: readonly NodeId[],
 ): boolean {
   return without(members, responders).every(
-    (node) =>
-      election.suspects.includes(node) || election.reports.some(({ nodeId }) => nodeId === node),
+    (node) => election.suspects.includes(node) || hasFinalReport(election, node),
   );
+}
+
+function hasFinalReport({ reports }: ElectionInput, node: NodeId): boolean {
+  return reports.some(({ nodeId, isRepairing }) => nodeId === node && isRepairing !== true);
 }
 
 function trustedReports(election: ElectionInput): readonly ElectionReport[] {
@@ -291,9 +296,7 @@ function stillEligible(election: ElectionInput, winner: ElectionReport): readonl
 /** Elects the longest log if the topic allows that and every assigned replica has reported. */
 function uncleanVerdict(election: ElectionInput): ElectionVerdict | undefined {
   if (election.uncleanRecovery !== 'longest') return undefined;
-  const haveAll = election.replicas.every((node) =>
-    election.reports.some(({ nodeId }) => nodeId === node),
-  );
+  const haveAll = election.replicas.every((node) => hasFinalReport(election, node));
   if (!haveAll) return undefined;
   return elect(election, bestReport(election, election.reports.map(withCopiedEpochs)), true);
 }

@@ -643,6 +643,8 @@ export interface PartitionElectionReport {
   readonly lastEpochStart?: Offset | undefined;
   /** The log start offset. */
   readonly logStart: Offset;
+  /** Set if the replica is suspect because of damaged batches that another may still supply. */
+  readonly repairing?: boolean | undefined;
 }
 
 export const PartitionElectionReport = {
@@ -656,6 +658,7 @@ export const PartitionElectionReport = {
     if (message.lastEpoch !== undefined) writeVarint64(writer.uint32(56), 'uint64', message.lastEpoch);
     if (message.lastEpochStart !== undefined) writeVarint64(writer.uint32(64), 'uint64', message.lastEpochStart);
     if (message.logStart !== 0) writeVarint64(writer.uint32(72), 'uint64', message.logStart);
+    if (message.repairing !== undefined) writer.uint32(80).bool(message.repairing);
     return writer;
   },
   encode(message: PartitionElectionReport): readonly Uint8Array[] {
@@ -671,6 +674,7 @@ export const PartitionElectionReport = {
     let lastEpoch_: LeaderEpoch | undefined = undefined;
     let lastEpochStart_: Offset | undefined = undefined;
     let logStart_: Offset = 0 as Offset;
+    let repairing_: boolean | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -683,11 +687,12 @@ export const PartitionElectionReport = {
         case 56: lastEpoch_ = applyBrand(makeLeaderEpoch, readVarint64(reader, 'uint64', 'last_epoch'), 'last_epoch'); break;
         case 64: lastEpochStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'last_epoch_start'), 'last_epoch_start'); break;
         case 72: logStart_ = applyBrand(makeOffset, readVarint64(reader, 'uint64', 'log_start'), 'log_start'); break;
+        case 80: repairing_ = reader.bool(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_, lastEpochStart: lastEpochStart_, logStart: logStart_ };
+    return { topicId: topicId_, partition: partition_, leaderEpoch: leaderEpoch_, verifiedEpoch: verifiedEpoch_, storedEnd: storedEnd_, suspect: suspect_, lastEpoch: lastEpoch_, lastEpochStart: lastEpochStart_, logStart: logStart_, repairing: repairing_ };
   },
   decode(bytes: Uint8Array): PartitionElectionReport {
     return decodeMessage('PartitionElectionReport', bytes, (reader) => PartitionElectionReport.read(reader, reader.len));
