@@ -1,4 +1,5 @@
 /** Knows how many intact copies each batch of a partition has, by looking at the disks. */
+import { nextBatch } from '../../../proto/records/batch-header.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { contentOf, type StoredBatch } from './log-files.ts';
 import type { DamageScene } from './scene.ts';
@@ -45,6 +46,22 @@ export class CopyCounter {
   /** Whether only the loser lacks its last batch, without which recovery cannot tell where a log ended. */
   hasAllEnds(): boolean {
     return this.#others.every((node) => this.#hasEnd(node));
+  }
+
+  /**
+   * Whether damage has put a valid batch in the place of another, and nothing after it need show that:
+   * it has the same size, or what follows passes for an interrupted write.
+   */
+  hasImpostor(): boolean {
+    return [...this.#batches].some(([node, batches]) =>
+      batches.some((batch) => {
+        const { at, baseOffset, leaderEpoch, byteLength, crc } = batch.header;
+        const found = nextBatch(contentOf(node.disk, batch.path), at);
+        if (found.kind !== 'batch' || found.crc === crc) return false;
+        const isInPlace = found.baseOffset === baseOffset && found.leaderEpoch === leaderEpoch;
+        return isInPlace && (found.byteLength === byteLength || !this.#hasEnd(node));
+      }),
+    );
   }
 
   get #others(): SimNode[] {

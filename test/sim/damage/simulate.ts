@@ -225,6 +225,7 @@ class DamageRun {
   /**
    * Damage is undone if it goes beyond the guarantee: if it takes a batch's last copy, or the last whole
    * replica of a compacted log, or if recovery would find that a second broker has lost the end of a log.
+   * Nor can any checksum tell a batch from that of another log with the same offset, epoch and size.
    */
   #damageSegments(
     earlier: ReadonlyMap<SimNode, MachineStorage>,
@@ -238,7 +239,8 @@ class DamageRun {
       const copies = new CopyCounter(scene, topic.name, loser);
       const isCovered = (): boolean =>
         (compacts ? copies.wholeNodes().length > 0 : ![...copies.count().values()].includes(0)) &&
-        (!meetsRecovery || copies.hasAllEnds());
+        (!meetsRecovery || copies.hasAllEnds()) &&
+        (compacts || !copies.hasImpostor());
       const kind = compacts ? 'a compacted segment' : 'a segment';
       const place = topic.name.startsWith('__') ? 'an internal topic' : kind;
       for (let left = random.below(8); left > 0; left--) {
