@@ -20,6 +20,13 @@ export function filesIn(disk: MemoryDisk, folder: string, pattern = /^\d+\.log$/
     .map((name) => `${folder}/${name}`);
 }
 
+/** The paths of the folders in a folder. */
+export function foldersIn(disk: MemoryDisk, folder: string): string[] {
+  const directory = findNode(disk.tree.root, folder);
+  const entries = directory?.kind === 'directory' ? [...directory.entries] : [];
+  return entries.flatMap(([name, { kind }]) => (kind === 'directory' ? [`${folder}/${name}`] : []));
+}
+
 /** Empty if the file is missing. */
 export function contentOf(disk: MemoryDisk, path: string): Buffer {
   const file = findNode(disk.tree.root, path);

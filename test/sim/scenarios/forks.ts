@@ -9,7 +9,7 @@ import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { withMetaStore } from '../cluster/variants/lost-quorum.ts';
-import { filesIn } from '../damage/log-files.ts';
+import { foldersIn } from '../damage/log-files.ts';
 import { createScraper, startCluster } from './setup.ts';
 
 const combined = Array<'broker,controller'>(3).fill('broker,controller');
@@ -216,7 +216,7 @@ export async function expectQuarantineResumed(): Promise<void> {
   await start(1, 2);
   node(3).slowDown(100);
   node(3).start();
-  const isUnderway = () => filesIn(node(3).disk, '/data/quarantine', /./).length > 0;
+  const isUnderway = () => foldersIn(node(3).disk, '/data/quarantine').length > 0;
   ok(await world.time.runUntil(isUnderway, 10_000));
   node(3).restart();
   await world.time.advance(3_000);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { filesIn } from '../damage/log-files.ts';
+import { foldersIn } from '../damage/log-files.ts';
 import { damagerOf, expectRecovery, withUnevenCompaction } from './damaged-batches.ts';
 
 /** Returns once the first broker has begun this many slow disk operations of a replacement. */
@@ -23,7 +23,7 @@ async function replacingSegments(operations: number) {
   const expectRemoved = async (): Promise<void> => {
     await scene.time.advance(4_000);
     expect(node.starts).toBe(starts);
-    expect(filesIn(node.disk, '/data/logs', /./)).not.toContain(folder);
+    expect(foldersIn(node.disk, '/data/logs')).not.toContain(folder);
   };
   return { scene, expectRemoved };
 }
