@@ -146,7 +146,7 @@ const eventMessages: Readonly<Record<PartitionEvent['event'], string>> = {
   'log-discarded':
     'Discarding a log that predates an unclean election, without keeping a copy. It may hold acknowledged records that were lost, but the leader has since deleted all of its offsets.',
   'log-restarted-from-bucket':
-    'Remote storage holds records that this new leader lacks, after an unclean election or a restore. Discarding the local log and continuing at the end of the uploaded records.',
+    'Remote storage holds records that this new leader lacks, after an unclean election, a restore or a fork. Continuing at the end of the uploaded records. Any local records are saved under kept/ in the data directory.',
   'isr-shrink-proposed': 'Proposing to remove lagging followers from the ISR.',
   'leadership-offered':
     'Followers cannot reach this leader; offering leadership to another ISR member.',

@@ -8,6 +8,7 @@ import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import type { WaitOptions } from '../../proto/runtime/wait-until.ts';
+import { mustCheckUploaded } from '../replication/core/uploaded-log.ts';
 import type { PartitionDriver } from '../replication/partition-driver.ts';
 import type {
   ReadRange,
@@ -66,7 +67,10 @@ export class TieredPartition implements RemoteTier {
   }
 
   get deletableEnd(): number {
-    const { log, watermark } = this.#replica.state;
+    const { state } = this.#replica;
+    const { log, watermark, metadata, role } = state;
+    // Until the logs have been compared, the bucket may hold a fork's records under the same epochs.
+    if (role.kind === 'electing' && metadata && mustCheckUploaded(state, metadata)) return 0;
     // After a takeover, the new owner puts other records at the offsets that were not yet uploaded.
     if (this.#manifest?.clusterId !== this.#context.clusterId) return 0;
     return deletableEnd(this.#manifest, log.history, watermark);

@@ -209,16 +209,40 @@ export class Uploader {
     while (!replica.isLeader && !this.#options.isFinal) {
       const producers = await this.#producersAtEnd(manifest);
       await replica.log.pendingChanges;
+      const lastBatchDiffers = await this.#lastBatchDiffers(manifest).catch((error: unknown) =>
+        this.#tolerateDamage(error),
+      );
       await endOfTick(this.#context.clock);
       this.#requireElected();
       if (producers !== undefined) replica.log.seedProducers(producers);
-      replica.step({ kind: 'manifest-claimed', leaderEpoch: this.epoch, uploaded: manifest });
+      replica.step({
+        kind: 'manifest-claimed',
+        leaderEpoch: this.epoch,
+        uploaded: manifest,
+        lastBatchDiffers: lastBatchDiffers === true,
+      });
     }
     if (continuesUploaded(replica.state.log, manifest)) return;
     throw new HighwaterError(
       'CORRUPT_LOG',
       `remote storage holds other records below offset ${manifest.endOffset} than the leader, although no election was unclean; check whether the data directories were rolled back, or another cluster has used the bucket. To start afresh there, turn tiering off and on again`,
     );
+  }
+
+  /** Whether the epochs match, but the log has another batch in the place of the last uploaded one. */
+  async #lastBatchDiffers(manifest: Manifest): Promise<boolean> {
+    const { log, state } = this.#replica;
+    const object = manifest.objects.at(-1);
+    const last = offset(Math.max(0, manifest.endOffset - 1));
+    if (object === undefined || last < state.log.start || !continuesUploaded(state.log, manifest))
+      return false;
+    const block = (await this.#bucket.readIndex(object)).blocks.at(-1);
+    invariant(block !== undefined, 'an object must have a block');
+    const { bytes, endPositions } = await this.#bucket.readBlock(object, block);
+    const local = await log.borrowLocal(last, { maxBytes: 1, below: log.endOffset });
+    const isSame = Buffer.concat(local.buffers).equals(bytes.subarray(endPositions.at(-2) ?? 0));
+    local.release();
+    return !isSame;
   }
 
   /** Takes one step. Resolves to undefined if there was nothing to do. */

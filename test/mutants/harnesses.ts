@@ -259,6 +259,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectForkHalts(true),
     (module) => module.expectChosenHistoryReturns(2),
     (module) => module.expectQuarantineResumed(),
+    (module) => module.expectTieredRecordsKept(1),
   ]),
   scenarioHarness<typeof DamagedBatches>('batch-repair', 'test/sim/scenarios/damaged-batches.ts', [
     (module) => module.expectScatteredDamageRepaired('shutdown'),

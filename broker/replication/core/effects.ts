@@ -300,7 +300,7 @@ export type PartitionEvent =
   | {
       readonly event: 'log-restarted-from-bucket';
       readonly leaderEpoch: LeaderEpoch;
-      readonly logEnd: Offset;
+      readonly logStart: Offset;
       readonly uploadedEnd: Offset;
     }
   | {

@@ -281,11 +281,21 @@ function truncateTo(state: PartitionState, role: Follower, to: Offset, effects: 
   // After an unclean election, keep records above the high watermark too. The newest records are
   // the ones lost, and a checkpointed high watermark is seconds old.
   const keepCopy = to < watermark || (to < log.end && mayHaveMissedLoss(state, role));
+  role.phase = 'truncating';
+  truncateLog(state, { to, keepCopy }, effects);
+}
+
+/** Removes the records from `to` on. */
+export function truncateLog(
+  state: PartitionState,
+  { to, keepCopy }: { readonly to: Offset; readonly keepCopy: boolean },
+  effects: Effect[],
+): void {
+  const { log } = state;
   log.end = to > log.start ? to : log.start;
   log.stored = log.stored < log.end ? log.stored : log.end;
   log.history = [...truncateEpochs(log.history, log.end)];
-  if (watermark > log.end) state.watermark = log.end;
-  role.phase = 'truncating';
+  if (state.watermark > log.end) state.watermark = log.end;
   beginTruncation(state, effects);
   effects.push({ kind: 'truncate', to: log.end, truncations: log.truncations, keepCopy });
 }

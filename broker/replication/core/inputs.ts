@@ -120,6 +120,8 @@ export interface ManifestClaimed {
   readonly kind: 'manifest-claimed';
   readonly leaderEpoch: LeaderEpoch;
   readonly uploaded: UploadedLog;
+  /** Set if only their bytes tell the logs apart. The two sides of a fork may use the same epochs. */
+  readonly lastBatchDiffers: boolean;
 }
 
 /** A `persist-verified-epoch` effect is durable. */

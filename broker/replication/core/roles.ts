@@ -10,7 +10,7 @@ import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recover
 import type { NodeId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { Effect } from './effects.ts';
-import { becomeFollower, resetLog } from './follower.ts';
+import { becomeFollower, resetLog, truncateLog } from './follower.ts';
 import type { ManifestClaimed, ReportRequested } from './inputs.ts';
 import { adoptCommitted, advance, becomeLeader, stepDown } from './leader.ts';
 import { electionReportLimit } from './leadership-transfer.ts';
@@ -89,18 +89,21 @@ export function waitsToLead({ role, metadata, self, forfeitedEpoch }: PartitionS
 }
 
 /**
- * Leads if the log continues the uploaded records. Otherwise restarts it, empty, at their end, after
- * which the driver repeats this input.
+ * Leads if the log continues the uploaded records. Otherwise sets its records aside, because the
+ * bucket may lack some that were acknowledged, and then restarts it at the bucket's end. The driver
+ * repeats this input after each of these steps.
  */
 export function onManifestClaimed(
   state: PartitionState,
-  { leaderEpoch, uploaded }: ManifestClaimed,
+  { leaderEpoch, uploaded, lastBatchDiffers }: ManifestClaimed,
   effects: Effect[],
 ): void {
   const { log, metadata } = state;
   if (metadata?.leaderEpoch !== leaderEpoch || !waitsToLead(state) || log.isTruncating) return;
-  if (continuesUploaded(log, uploaded)) return becomeLeader(state, metadata, effects);
-  const offsets = { leaderEpoch, logEnd: log.end, uploadedEnd: uploaded.endOffset };
+  if (!lastBatchDiffers && continuesUploaded(log, uploaded))
+    return becomeLeader(state, metadata, effects);
+  if (log.end > log.start) return truncateLog(state, { to: log.start, keepCopy: true }, effects);
+  const offsets = { leaderEpoch, logStart: log.start, uploadedEnd: uploaded.endOffset };
   effects.push({ kind: 'event', event: { event: 'log-restarted-from-bucket', ...offsets } });
   resetLog(state, uploaded.endOffset, effects);
 }

@@ -2,6 +2,7 @@
 import type { Mutant } from '../patch.ts';
 
 const policy = 'broker/tiering/core/tiering-policy.ts';
+const roles = 'broker/replication/core/roles.ts';
 const bucket = 'broker/tiering/partition-bucket.ts';
 
 export const tieringMutants: readonly Mutant[] = [
@@ -42,6 +43,19 @@ export const tieringMutants: readonly Mutant[] = [
         replace: "this.#store.put(this.keyOf(object.extent, 'log'), object.parts).catch(() => {})",
       },
     ],
+  },
+  {
+    name: 'tiering/trust-epochs-after-fork',
+    rule: 'S38',
+    breaks:
+      "A new leader takes the other side's uploaded records for its own, because the epochs match.",
+    patches: [{ file: roles, find: '!lastBatchDiffers && ', replace: '' }],
+  },
+  {
+    name: 'tiering/restart-without-copy',
+    rule: 'S101',
+    breaks: 'A leader whose log contradicts the bucket discards it without a copy.',
+    patches: [{ file: roles, find: 'if (log.end > log.start)', replace: 'if (false)' }],
   },
   {
     name: 'tiering/keep-orphans',

@@ -8,6 +8,7 @@ import {
   expectForkHalts,
   expectQuarantineResumed,
   expectRollbackNoticed,
+  expectTieredRecordsKept,
 } from './forks.ts';
 
 describe('a voter that is restored from an old copy', () => {
@@ -39,6 +40,11 @@ describe('a fork of the metadata', () => {
   it.each([2, 3] as const)(
     'ends with the records of the history of node %i, and keeps the others',
     expectChosenHistoryReturns,
+  );
+
+  it.each([1, 2] as const)(
+    'keeps a copy of the records that the other history replaced in the bucket (%i rounds of writes)',
+    expectTieredRecordsKept,
   );
 
   it('keeps no log of the other history in use after an early shutdown', expectQuarantineResumed);

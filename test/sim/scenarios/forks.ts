@@ -27,11 +27,15 @@ interface Options {
   /** How node 3 learns that node 1 went beyond its copy, if it does. */
   readonly evidence?: Evidence;
   readonly snapshots?: ClusterSwarm['snapshots'];
+  readonly tiering?: ClusterSwarm['tiering'];
 }
 
 /** Node 1 is copied and node 3 leaves. Nodes 1 and 2 go on and lose power, and node 1 is restored. */
-async function restoreNode1({ roles = combined, evidence, snapshots }: Options = {}) {
-  const { world, cluster, client } = await startCluster(roles, 3_000, { snapshots });
+async function restoreNode1({ roles = combined, evidence, snapshots, tiering }: Options = {}) {
+  const { world, cluster, client } = await startCluster(roles, 3_000, {
+    snapshots,
+    ...(tiering && { tiering }),
+  });
   const run = <Value>(work: Promise<Value>) => world.time.complete(work, 60_000);
   const node = (id: number) => cluster.node(id) as SimNode;
   let clients = 0;
@@ -52,7 +56,8 @@ async function restoreNode1({ roles = combined, evidence, snapshots }: Options =
     const records = await run(readAll(reader, { topic, from: 'earliest', follow: false }));
     return records.map((each) => each.text());
   };
-  await run(client.admin.createTopic({ name: 'orders', assignment: [[1, 2, 3]] }));
+  const config = tiering === undefined ? {} : { 'remote.storage.enable': true };
+  await run(client.admin.createTopic({ name: 'orders', assignment: [[1, 2, 3]], config }));
   await write(client, 'orders', 'early');
   await world.time.advance(1_000);
   const copy = copyStorage(node(1));
@@ -206,6 +211,34 @@ export async function expectChosenHistoryReturns(chosen: 2 | 3): Promise<void> {
   const kept = filesUnder(node(chosen === 2 ? 3 : 2), 'quarantine');
   for (const value of chosen === 2 ? ['after-2', 'refund-2'] : ['late-2', 'invoice-2'])
     ok(kept.includes(value), `S101 record ${value} of the other history was not kept`);
+}
+
+/**
+ * The second history uploads its records at offsets where the first has acknowledged others, in the
+ * same leader epoch. With one round of writes, even the two logs' ends are the same.
+ */
+export async function expectTieredRecordsKept(rounds: 1 | 2): Promise<void> {
+  const scene = await restoreNode1({ tiering: { checkMs: 100 } });
+  const { cluster, run, node, connect, write, start, read } = scene;
+  await start(1, 3);
+  const client = await connect();
+  await run(client.admin.electLeader({ topic: 'orders', partition: 0 }, { unclean: true }));
+  await run(client.admin.alterTopic('orders', { 'remote.upload.interval.ms': '100' }));
+  for (const prefix of ['after', 'later'].slice(0, rounds)) await write(client, 'orders', prefix);
+  await start();
+  const uploaded = await read('orders');
+  await start(2);
+  for (const each of cluster.nodes) each.kill();
+  await run(withMetaStore(cluster, node(2), chooseHistory));
+  await start(1, 2, 3);
+  await start();
+  await write(await connect(), 'orders', 'last');
+  const served = await read('orders');
+  deepStrictEqual(served, [...uploaded, ...values('last')], 'S38 the log contradicts the bucket');
+  const kept = filesUnder(node(2), 'kept');
+  for (const value of ordersOfNode2)
+    ok(served.includes(value) || kept.includes(value), `S101 record ${value} was deleted`);
+  ok(!served.includes('late-2'));
 }
 
 /** Node 3 is shut down while it moves the logs of the other history to quarantine. */
