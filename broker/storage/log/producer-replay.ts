@@ -35,21 +35,26 @@ export async function replayProducers(
   request: ReplayRequest,
 ): Promise<ProducerState> {
   const { key, segments, end, failIfUnreadable = false } = request;
-  const oldest = segments.all()[0]?.baseOffset ?? 0;
+  const [first = segments.active] = segments.all();
+  const oldest = first.baseOffset;
   const latest = context.store.producersAt(key, end);
   // After a truncation below the high watermark, the only snapshot left may be followed by deleted
   // batches. Using it would accept a retry of the first of those as a new batch.
   const snapshot = latest !== undefined && latest.endOffset >= oldest ? latest : undefined;
   const state = new ProducerState(producerSettings(context, request.config), snapshot);
   const from = snapshot?.endOffset ?? oldest;
+  const isStrict = request.hasTransactions || state.transactions !== undefined;
+  if (isStrict && snapshot === undefined && oldest > savedLogStart(context, key))
+    throw corruptionError(first, 0, 'the preceding segment is missing');
   if (from >= end) return state;
 
   const nowMs = context.clock.wall();
-  const isStrict = request.hasTransactions || state.transactions !== undefined;
   const start = await findPosition(context.handles, segments, offset(from), !failIfUnreadable);
   for (const segment of segments.all()) {
-    if (segment.baseOffset < start.segmentBase || segment.bytes === 0) continue;
     if (segment.baseOffset >= end) break;
+    if (isStrict && segment.bytes === 0 && segment.endOffset > Math.max(from, segment.baseOffset))
+      throw corruptionError(segment, 0, 'unexpected end of file');
+    if (segment.baseOffset < start.segmentBase || segment.bytes === 0) continue;
     const isFirst = segment.baseOffset === start.segmentBase;
     const range = {
       from: isFirst ? start.position : 0,
@@ -76,6 +81,12 @@ export async function replayProducers(
       throw corruptionError(segment, scan.position, scan.reason ?? 'unexpected end of file');
   }
   return state;
+}
+
+/** It is raised before any segment is deleted. */
+function savedLogStart({ store }: LogContext, key: TopicIdPartition): number {
+  const metadata = store.metadata(key);
+  return typeof metadata === 'object' ? metadata.logStartOffset : Infinity;
 }
 
 export function producerSettings(context: LogContext, config: LogConfig): ProducerStateSettings {

@@ -52,11 +52,14 @@ export async function damageRow(
   }
 }
 
-/** Deletes the metadata of all logs of a stopped node, without updating any checksum. */
-export async function deleteLogRows({ time }: World, { storage }: MachineStorage): Promise<void> {
+/** Empties a table of a stopped node, without updating any checksum. */
+export async function deleteLogRows(
+  { time }: World,
+  { storage }: MachineStorage,
+  table = 'log-record',
+): Promise<void> {
   const options = { durability: 'synced', tables: logTables } as const;
   const store = await storage.mount(time.clock).open('/data/meta', options);
-  const table = 'log-record';
   await store.commit(
     Array.from(store.range(table, {}), ({ key }) => ({ table, key, value: undefined })),
   );

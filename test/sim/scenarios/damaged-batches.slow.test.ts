@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { layout } from '../../../proto/records/batch-layout.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
+import { deleteLogRows } from '../damage/row-faults.ts';
+import { startDamageScene } from '../damage/scene.ts';
 import {
   damagerOf,
   expectElectionAwaitsRepair,
@@ -151,6 +153,25 @@ describe('a damaged replica', () => {
   it('does not pass them on to another replica', () => expectForeignBatchesReplaced(true));
 
   it('holds up an election that a shorter log would win', expectElectionAwaitsRepair);
+
+  it.each(['deleted', 'emptied'])(
+    'does not forget the aborts in a first segment that was %s, if it must replay them',
+    async (fault) => {
+      const scene = await startDamageScene({ t: { 'segment.bytes': '4096' } });
+      await scene.transact('t', 'abort', record('aborted'));
+      for (let at = 0; at < 20; at++) await scene.send('t', record(at));
+      await scene.stopBrokers();
+      const [node] = scene.brokers;
+      const [path = ''] = filesIn(node.disk, scene.folder('t'));
+      if (fault === 'deleted') deleteFile(node.disk, path);
+      else truncateFile(node.disk, path, 0);
+      await scene.run(deleteLogRows(scene.world, node, 'log-aborted'));
+      for (const each of scene.brokers) each.start();
+      await scene.time.advance(500);
+      await scene.send('t', record('during the repair'));
+      await expectRecovery(scene);
+    },
+  );
 
   it('drops a damaged tail that was never committed', expectUncommittedTailDropped);
 
