@@ -27,7 +27,7 @@ export interface LogMaintenanceOptions {
   };
   /** Whether damaged batches are repaired in place, which any replica may be able to supply. */
   repairsBatches(): boolean;
-  /** Called after a scrub has found corruption. `isKnown` if a repair has already failed to mend it. */
+  /** Called after a scrub has found corruption. `isKnown` is set if a repair of it has already failed. */
   onDamage(driver: PartitionDriver, damage: FoundDamage, isKnown: boolean): void;
   /** Called when a failed replica can accept writes again, or is needed for an election. */
   onRecoverable(driver: PartitionDriver): void;

@@ -18,7 +18,7 @@ export const maxSkewMs = 60_000;
 /** Samples advance with the local monotonic clock, so setting the wall clock does not move them. */
 export class PeerClocks {
   readonly #samples = new Map<NodeId, { readonly wallMs: number; readonly atMs: number }>();
-  /** What to add to the monotonic clock to get each peer's wall clock. */
+  /** The offset of each peer's wall clock from this node's monotonic clock. */
   #offsetsMs: number[] = [];
 
   record(from: NodeId, wallMs: number, nowMs: number): void {

@@ -140,7 +140,7 @@ export class LogScrubber {
     const corruption = await this.#checkFile(log, file, unthrottled).catch(ignoreMissing);
     if (corruption === undefined) return undefined;
     const { position } = corruption;
-    // A repair in place discards nothing, and nobody would delete the copy afterwards.
+    // A repair in place discards nothing, so a copy would only use disk space.
     const needsCopy = position < file.bytes && !this.#context.store.repairsBatches();
     const keptPath = needsCopy ? await this.#keepCopy(log, file, position) : undefined;
     return { ...corruption, keptPath };

@@ -188,7 +188,7 @@ export class GrpcServerTransport implements ServerTransport {
 
   #onData(chunk: Buffer): void {
     if (this.#options.decompress !== undefined) this.#flags.scan(chunk);
-    // The bytes of a refused call are read too, but must not win a stranger a share of the windows.
+    // Refused calls are read too. Counting their bytes would let an unauthenticated client grow its window.
     if (this.#admitted?.isAuthenticated) this.#options.window?.onData(chunk.length);
     this.#countBacklog();
     this.#requestMemory.charge(chunk.length);

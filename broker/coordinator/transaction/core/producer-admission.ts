@@ -34,7 +34,7 @@ export interface MarkerOrder extends ProducerIdentity {
  */
 export type MarkerVerdict = 'apply' | 'ignore' | 'confirm' | 'too-early';
 
-/** What a leader knows about the coordinator's record of some unresolved writes. */
+/** Whether the coordinator has recorded a producer's unresolved writes, as far as the leader knows. */
 export type RecordStatus = 'recorded' | 'verifying' | 'unknown';
 
 /** Clients are authorized by transactional ID, so a write is admitted only under the one that was verified. */
