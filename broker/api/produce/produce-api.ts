@@ -56,11 +56,14 @@ interface Writer {
 
 const maxTimeoutMs = 120_000;
 /**
- * A request with more writes, at up to 30 µs each, or more bytes continues in a later turn. A smaller
- * one never yields, because all later requests of its connection would have to queue behind it.
+ * A request that exceeds one of these continues in a later turn. A smaller one never yields, because all
+ * later requests of its connection would have to queue behind it.
+ *
+ * The time is well below a tick's budget, because storing and replicating the writes costs several times
+ * as much, on the followers too. A log's first write is also several times slower than its later ones.
  */
-const writesPerTurn = 1024;
-const bytesPerTurn = 4 * 1024 * 1024;
+const turn = { writes: 1024, bytes: 4 * 1024 * 1024, ms: 10 };
+const writesPerClockCheck = 64;
 const noPayload = Buffer.alloc(0);
 
 export class ProduceApi {
@@ -257,16 +260,22 @@ export class ProduceApi {
   /** Appends or rejects writes in order. Stops at one that has to wait, and returns the reason. */
   #appendRemaining(plan: AppendPlan): Obstacle | undefined {
     const { partitions } = plan.request;
+    const { clock } = this.#options;
     // The simulator has no large requests, so it ends the turns of small ones.
-    const isPreempted = partitions.length > 1 && this.#options.clock.preempt?.() !== undefined;
-    const turnEnd = plan.nextIndex + (isPreempted ? 1 : writesPerTurn);
+    const isPreempted = partitions.length > 1 && clock.preempt?.() !== undefined;
+    const firstIndex = plan.nextIndex;
+    const endMs = partitions.length > writesPerClockCheck ? clock.now() + turn.ms : Infinity;
     let turnBytes = 0;
     for (
       let write = partitions[plan.nextIndex];
       write !== undefined;
       write = partitions[++plan.nextIndex]
     ) {
-      const isTurnOver = plan.nextIndex === turnEnd || turnBytes >= bytesPerTurn;
+      const writes = plan.nextIndex - firstIndex;
+      const isTurnOver =
+        writes === (isPreempted ? 1 : turn.writes) ||
+        turnBytes >= turn.bytes ||
+        (writes > 0 && writes % writesPerClockCheck === 0 && clock.now() >= endMs);
       if (isTurnOver && !plan.isOverloaded) return { kind: 'turn' };
       if (Buffer.isBuffer(write.data)) turnBytes += write.data.length;
       let { topicId } = write;
