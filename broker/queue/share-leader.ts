@@ -197,7 +197,7 @@ export class ShareLeader {
         used,
         max: maxDying,
         state: 'near',
-        fix: 'make its dead-letter topic writable ("highwater queue describe" says why it is not)',
+        fix: 'make sure that its dead-letter topic exists and is writable (the broker logs the cause as queue-task-failed)',
       },
     ];
   }

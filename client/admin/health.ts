@@ -206,7 +206,7 @@ function placementProblems(cluster: ClusterInfo): string[] {
     ),
     ...partitionProblems(
       cluster.displacedPartitions,
-      'in too few racks. Automatic repair moves replicas back once the other racks have healthy brokers with free space. To do it now, run "highwater cluster spread"',
+      'in too few racks. Automatic repair moves replicas back once the other racks have healthy brokers with free space. If they have, you can do it now with "highwater cluster spread"',
     ),
   ];
 }

@@ -125,8 +125,8 @@ export function warningLogger({ output }: CommandContext): ClientLogger {
     debug: ignore,
     info: ignore,
     warn({ code = '' }: { code?: string }, message) {
-      const isUnreadable = /\[(CORRUPT_LOG|REMOTE_STORAGE_UNAVAILABLE)\]/.test(message);
-      if (isUnreadable || !/_(SEND|FETCH|REQUEST)_STALLED$/.test(code))
+      const isUnreported = /\[(CORRUPT_LOG|REMOTE_STORAGE_UNAVAILABLE|OVERLOADED)\]/.test(message);
+      if (isUnreported || !/_(SEND|FETCH|REQUEST)_STALLED$/.test(code))
         output.note(`warning: ${message}`);
     },
   };

@@ -396,7 +396,7 @@ export class BlockedErrors {
   get noProducerId(): HighwaterError {
     this.#noIdentity ??= new HighwaterError(
       'CONTROLLER_NOT_AVAILABLE',
-      'still waiting for a producer ID from the active controller',
+      'still waiting for a producer ID; the brokers are full or unreachable, or no controller is active',
     );
     return this.#noIdentity;
   }

@@ -8,6 +8,7 @@ import { HighwaterError, isUnknownTopicOrPartition } from '../../proto/model/err
 import { failureToError } from '../../proto/model/failure.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
+import { stallMs } from '../client-log.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { listOffsetsTimeoutMs, type OffsetLevel } from '../context/list-offsets-batcher.ts';
 import { addressOf, leaderOf, type TopicView } from '../metadata/cluster-view.ts';
@@ -168,7 +169,8 @@ async function findOffset(
 async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<LeaderResult> {
   const { context, topic, partition, signal } = target;
   const { clock } = context.runtime;
-  const { deadlineMs = clock.now() + defaultTimeoutMs } = target;
+  const startedMs = clock.now();
+  const { deadlineMs = startedMs + defaultTimeoutMs } = target;
   let last: ReadFailure | undefined;
   for (let failures = 1; clock.now() < deadlineMs; failures++) {
     const result = await tryLeader(target, attempt);
@@ -184,6 +186,9 @@ async function callLeader(target: OffsetTarget, attempt: Attempt): Promise<Leade
       );
     // "Unknown" is retried, because the broker's metadata may differ from the client's.
     if (!isRetriable(last) && !isUnknownTopicOrPartition(last)) throw toError(last);
+    // A reader explains an outage or a missing leader from the metadata, which shows no full broker.
+    if (last.code === 'OVERLOADED' && clock.now() - startedMs >= stallMs)
+      context.log.warnStalledRequest(fetchService.listOffsets.path, toError(last));
     context.metadata.requestUpdate();
     await context.offsets.backOff(failures, signal);
   }

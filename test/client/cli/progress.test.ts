@@ -1,8 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { Command } from '../../../client/cli/command.ts';
 import { consumeCommand } from '../../../client/cli/commands/consume.ts';
 import { produceCommand } from '../../../client/cli/commands/produce.ts';
+import { warningLogger } from '../../../client/cli/progress.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
-import { runSimulated } from '../support/run-command.ts';
+import { runCaptured, runSimulated } from '../support/run-command.ts';
 
 describe('consume progress messages', () => {
   let cluster: FakeCluster;
@@ -47,6 +49,16 @@ describe('consume progress messages', () => {
     cluster.elect(topic, 1, undefined);
     await cluster.time.advance(100);
     expect(reader.leaderlessPartitions).toEqual([]);
+  });
+
+  it('warns when a full broker keeps refusing to look up the start offsets', async () => {
+    cluster.isFull = true;
+    cluster.clientClock.after(10_000, () => {
+      cluster.isFull = false;
+    });
+    const { out } = await runSimulated(cluster, consumeCommand, 'orders --from earliest');
+    expect(out).toBe('a\n');
+    expect(cluster.warnings).toContainEqual(expect.stringMatching(/ListOffsets.*\[OVERLOADED\]/));
   });
 
   it('reports a fenced --read-from node once and resumes when it returns', async () => {
@@ -107,5 +119,21 @@ describe('reportOutages', () => {
 
   it('reports nothing while one broker still responds', async () => {
     expect(await stderrDuringOutage(1, 2)).toBe('');
+  });
+});
+
+describe('warningLogger', () => {
+  it.each([
+    ['prints a stall at a full broker', 'OVERLOADED', 'warning: waiting [OVERLOADED]\n'],
+    ['omits a stall that the commands report themselves', 'LEADER_NOT_AVAILABLE', ''],
+  ])('%s', async (_, cause, err) => {
+    const stalling: Command = {
+      ...consumeCommand,
+      run: async (context) => {
+        warningLogger(context).warn({ code: 'HIGHWATER_REQUEST_STALLED' }, `waiting [${cause}]`);
+        return 0;
+      },
+    };
+    expect(await runCaptured(stalling, 'orders')).toEqual({ code: 0, out: '', err });
   });
 });

@@ -105,6 +105,8 @@ export class FakeCluster {
   revision = 1;
   /** While false, requests that need the controller fail with CONTROLLER_NOT_AVAILABLE. */
   hasController = true;
+  /** While set, brokers refuse to look up offsets, as they do without room for a connection. */
+  isFull = false;
   /** While false, reassignments never complete. */
   completesReassignments = true;
   /** While false, removing a broker starts no reassignments. */
@@ -551,6 +553,7 @@ class FakeBroker {
     });
     this.#server.unary(fetchService.listOffsets, async (request) => {
       this.offsetCalls++;
+      if (this.#cluster.isFull) throw new HighwaterError('OVERLOADED', 'too many connections');
       const partitions = request.partitions.map((query) => {
         const { topicId, partition: number } = query;
         try {
