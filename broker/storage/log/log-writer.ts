@@ -108,7 +108,7 @@ export class LogWriter implements FlushTarget {
     this.#pending.push(batch);
     if (this.#context.flusher.isUsingJournal)
       this.#context.pendingMemory.track(this.#pending, batch.bytes);
-    this.#context.unstored.add(batch.bytes.length);
+    this.#context.unstored.add(batch.bytes.length, 1);
     this.#schedulePump();
   }
 
@@ -159,10 +159,10 @@ export class LogWriter implements FlushTarget {
 
   /** Discards all queued batches and resumes at `end`. For use in an exclusive task. */
   reset(end: Offset): void {
-    const { unstoredBytes } = this;
+    const { bytes, count } = this.#pending;
     this.#pending.clear();
-    this.#unstored.clear();
-    this.#context.unstored.add(-unstoredBytes);
+    this.#release(Number.POSITIVE_INFINITY);
+    this.#context.unstored.add(-bytes, -count);
     this.#writtenEnd = end;
     this.#storedEnd = end;
     this.#hasFailed = false;
@@ -236,8 +236,13 @@ export class LogWriter implements FlushTarget {
     if (this.#unstored.bytes > 0 && !this.#hasFailed) this.#context.flusher.request(this);
   }
 
+  #release(upTo: number): void {
+    const { bytes, batches } = this.#unstored.release(upTo);
+    this.#context.unstored.add(-bytes, -batches);
+  }
+
   #advanceStored(upTo: Offset): void {
-    this.#context.unstored.add(-this.#unstored.release(upTo));
+    this.#release(upTo);
     this.#pending.markJournaled(upTo);
     if (upTo <= this.#storedEnd) return;
     this.#storedEnd = upTo;
@@ -358,7 +363,8 @@ export class LogWriter implements FlushTarget {
     this.#pending.completeWrite();
     const { baseOffset: segmentBase, endOffset } = active;
     const isOsFlush = this.#log.config.flush === 'os';
-    if (isOsFlush || endOffset <= this.#storedEnd) this.#context.unstored.add(-group.bytes);
+    if (isOsFlush || endOffset <= this.#storedEnd)
+      this.#context.unstored.add(-group.bytes, -group.batches.length);
     else this.#unstored.push({ segmentBase, position, endOffset, group });
     this.#files.afterWrite(group.bytes);
     this.#writtenEnd = endOffset;

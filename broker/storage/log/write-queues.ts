@@ -31,6 +31,10 @@ export class PendingBatches {
     return this.#batches.length === 0;
   }
 
+  get count(): number {
+    return this.#batches.length;
+  }
+
   get bytes(): number {
     return this.#bytes;
   }
@@ -201,21 +205,16 @@ export class UnstoredGroups {
   }
 
   /** Drops the writes that end at or below `upTo` and returns their total size. */
-  release(upTo: Offset): number {
-    let bytes = 0;
-    while (bytes < this.#bytes) {
+  release(upTo: number): { readonly bytes: number; readonly batches: number } {
+    const released = { bytes: 0, batches: 0 };
+    for (;;) {
       const oldest = this.#groups.at(0);
-      if (oldest === undefined || oldest.endOffset > upTo) break;
-      bytes += oldest.group.bytes;
+      if (oldest === undefined || oldest.endOffset > upTo) return released;
+      released.bytes += oldest.group.bytes;
+      released.batches += oldest.group.batches.length;
+      this.#bytes -= oldest.group.bytes;
       this.#groups.shift();
     }
-    this.#bytes -= bytes;
-    return bytes;
-  }
-
-  clear(): void {
-    this.#groups.clear();
-    this.#bytes = 0;
   }
 
   /** Returns one entry per contiguous range of a segment. */

@@ -157,6 +157,26 @@ describe('write-ahead journal with many busy logs', () => {
     expect(Buffer.concat(buffers)).toEqual(Buffer.concat(sent));
   });
 
+  it('limits the number of tiny batches in memory, although their bytes would fit', async () => {
+    const maxBatches = 4_096;
+    const world = await journaledLogs({ maxUnstoredBytes: 512 * maxBatches });
+    const logs = Array.from({ length: logCount }, (_, partition) => world.log(partition));
+    const tiny = (baseOffset = 0) => batch({ baseOffset, payload: 1 });
+    const append = (count: number) =>
+      logs.flatMap((log) =>
+        Array.from({ length: count }, () => log.append([tiny(log.logEndOffset)])),
+      );
+    const held = () => logs.reduce((sum, log) => sum + log.unstoredBytes, 0) / tiny().length;
+    for (let round = 0; round < 20; round++) {
+      expect(append(20).filter(({ kind }) => kind === 'rejected')).toEqual([]);
+      await world.settle(5);
+      expect(held()).toBeLessThan(0.6 * maxBatches);
+    }
+    expect(append(200).at(-1)).toEqual({ kind: 'rejected', code: 'OVERLOADED' });
+    await world.settle();
+    expect(append(20).filter(({ kind }) => kind === 'rejected')).toEqual([]);
+  });
+
   it('stores new batches while a slow segment write is in flight', async () => {
     const world = new LogWorld();
     world.limits = { reserveBytes: 0, maxWriteBehindBytes: 10_000 };
