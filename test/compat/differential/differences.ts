@@ -197,6 +197,13 @@ const topics: Difference[] = [
     endsSequence: true,
   },
   {
+    kafka: 'Checks names such as `a.1` and `a_1` for a collision only against existing topics.',
+    highwater: 'Also checks those of one request against each other.',
+    reason: 'Their metrics would collide all the same.',
+    matches: anyOf({ tags: ['colliding names'], highwater: ['INVALID_TOPIC_EXCEPTION'] }),
+    endsSequence: true,
+  },
+  {
     kafka: 'Deleting an unknown setting succeeds.',
     highwater: 'It fails with `INVALID_CONFIG`.',
     reason: 'A misspelled name would leave the real setting in force.',
@@ -792,6 +799,18 @@ const shareGroups: Difference[] = [
       tags: ['first finished'],
       kafka: ['NONE'],
       highwater: ['INVALID_RECORD_STATE'],
+    }),
+    endsSequence: true,
+  },
+  {
+    kafka:
+      'In 4.4, an acknowledgement that begins below the start offset can fail its whole request with `UNKNOWN_SERVER_ERROR`.',
+    highwater: 'Only that partition fails, with `INVALID_RECORD_STATE`.',
+    reason: 'Kafka throws a `NullPointerException` there.',
+    matches: anyOf({
+      step: ['ShareAcknowledge'],
+      tags: ['first finished'],
+      kafka: ['UNKNOWN_SERVER_ERROR'],
     }),
     endsSequence: true,
   },

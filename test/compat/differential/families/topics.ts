@@ -135,12 +135,15 @@ class TopicSteps implements AsyncDisposable {
       };
     });
     const request = { topics: requested, validateOnly: s.oneIn(5), timeoutMs };
+    const collides = ['a.1', 'a_1'].every((label) =>
+      requested.some(({ name }) => name === s.name(label)),
+    );
     const response = await s.step(createTopicsApi, s.version(createTopicsApi), request, {
       view: (result) =>
         byName(result.topics, ({ errorCode, numPartitions, replicationFactor }) =>
           errorCode === 0 ? { errorCode, numPartitions, replicationFactor } : { errorCode },
         ),
-      tags: tagsOf(requested),
+      tags: [...tagsOf(requested), collides && 'colliding names'],
     });
     if (request.validateOnly) return;
     const created = response.topics.toSorted((a, b) => (a.name < b.name ? -1 : 1));
