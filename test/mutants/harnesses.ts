@@ -307,6 +307,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectForeignSegmentReportedLost(),
     (module) => module.expectForeignBlockNotCopied('most'),
     (module) => module.expectBatchOfNewEpochKept(),
+    (module) => module.expectElectionAwaitsOutsider(),
   ]),
   {
     name: 'lost-logs',

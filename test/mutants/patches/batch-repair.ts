@@ -128,6 +128,13 @@ export const batchRepairMutants: readonly Mutant[] = [
     '',
   ),
   mutant(
+    'elect-while-outsider-repairs',
+    'An election whose eligible replicas may all lack records does not wait for the repair of another.',
+    'controller/state/core/elections/election.ts',
+    'union(members, reporters)',
+    'members',
+  ),
+  mutant(
     'take-first-copy',
     'A replica takes the misplaced batches at the start of the file of another.',
     'broker/replication/repair/repair-attempt.ts',

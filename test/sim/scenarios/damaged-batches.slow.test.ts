@@ -8,6 +8,7 @@ import {
   expectBatchAfterWrongEpochKept,
   expectBatchOfNewEpochKept,
   expectDamagedSequenceIgnored,
+  expectElectionAwaitsOutsider,
   expectElectionAwaitsRepair,
   expectEndFoundPastForeignBatches,
   expectEpochStartRepaired,
@@ -200,6 +201,8 @@ describe('a damaged replica', () => {
   it('does not pass them on to another replica', () => expectForeignBatchesReplaced(true));
 
   it('holds up an election that a shorter log would win', expectElectionAwaitsRepair);
+
+  it('does so from outside the ISR and ELR too', expectElectionAwaitsOutsider);
 
   it.each(['deleted', 'emptied'])(
     'does not forget the aborts in a first segment that was %s, if it must replay them',

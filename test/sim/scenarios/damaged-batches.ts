@@ -538,3 +538,28 @@ export async function expectElectionAwaitsRepair(): Promise<void> {
   await scene.time.advance(5_000);
   await expectRecovery(scene);
 }
+
+/**
+ * After a full outage, neither eligible replica has the last records. The third has them, but cannot yet
+ * reach the others to repair an earlier batch.
+ */
+export async function expectElectionAwaitsOutsider(): Promise<void> {
+  const scene = await withBatches();
+  const [emptied, rolledBack, outsider] = scene.brokers;
+  const earlier = copyStorage(rolledBack);
+  for (let at = 40; at < 50; at++) await scene.send('t', record(at));
+  outsider.kill();
+  await scene.time.advance(500);
+  for (const node of [emptied, rolledBack]) node.kill();
+  await scene.time.advance(500);
+  rolledBack.loseDisk(earlier);
+  emptied.loseDisk();
+  damagerOf(scene, outsider)(20);
+  scene.cluster.network.cutBoth(outsider.id, [emptied.id, rolledBack.id]);
+  outsider.start();
+  await scene.time.advance(1_000);
+  for (const node of [emptied, rolledBack]) node.start();
+  await scene.time.advance(5_000);
+  scene.cluster.network.healAll();
+  await expectRecovery(scene);
+}

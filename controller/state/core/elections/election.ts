@@ -196,13 +196,17 @@ function confirmedAmong(election: ElectionInput, nodes: readonly NodeId[]): read
   return without(nodes, election.unconfirmed);
 }
 
-/** Whether every member has responded or is suspect, so that waiting longer cannot help. */
+/**
+ * Whether every member has responded or is suspect, so that waiting longer cannot help. It can while any
+ * replica is repairing its log: that one may have what the members lack, or supply their batches.
+ */
 function allAccountedFor(
   election: ElectionInput,
   members: readonly NodeId[],
   responders: readonly NodeId[],
 ): boolean {
-  return without(members, responders).every(
+  const reporters = election.reports.map(({ nodeId }) => nodeId);
+  return without(union(members, reporters), responders).every(
     (node) => election.suspects.includes(node) || hasFinalReport(election, node),
   );
 }
