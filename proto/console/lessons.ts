@@ -65,7 +65,12 @@ export interface LessonReport {
 export type Fact =
   | Narration
   | Focus
+  | Members
   | NodeCondition
+  | LinkState
+  | Message
+  | Arrival
+  | Totals
   | PartitionState
   | ReplicaState
   | LogReport
@@ -112,6 +117,8 @@ export interface Narration extends Timed<'narration'> {
   readonly text: string;
   /** The partitions or the cluster that the text is about, where that is not obvious. */
   readonly subject?: string | undefined;
+  /** Why it happened, for someone who selects it. */
+  readonly why?: string | undefined;
 }
 
 /** From now on, only these partitions matter. The values are their captions. */
@@ -126,6 +133,7 @@ export interface NodeCondition extends Timed<'node'> {
   readonly condition:
     | 'running'
     | 'killed'
+    | 'powered off'
     | 'stopped'
     | 'starting'
     | 'frozen'
@@ -133,6 +141,59 @@ export interface NodeCondition extends Timed<'node'> {
     | 'throttled'
     | 'cut off'
     | 'slow disk';
+}
+
+/** A node's ID, or a client. */
+export type Party = number | 'producer' | 'consumer';
+
+/** The parties of a cluster, and which of its controllers believe that they are active. */
+export interface Members extends Timed<'members'> {
+  readonly cluster: string;
+  readonly brokers: readonly number[];
+  readonly controllers: readonly number[];
+  readonly activeControllers: readonly number[];
+  readonly clients: readonly Extract<Party, string>[];
+}
+
+/** One direction of a link. Without such a fact, it works and adds no delay. */
+export interface LinkState extends Timed<'link'> {
+  readonly cluster: string;
+  readonly from: Party;
+  readonly to: Party;
+  readonly condition: 'working' | 'slow' | 'cut';
+  readonly delayMs: number;
+}
+
+/** A message has left. Only the lab records messages. */
+export interface Message extends Timed<'message'> {
+  readonly id: number;
+  readonly from: Party;
+  readonly to: Party;
+  /** `control` is an ISR change, or news of a new ISR or leader. */
+  readonly type: 'records' | 'ack' | 'refusal' | 'watermark' | 'control' | 'election' | 'heartbeat';
+  /** A few characters to draw on it, such as the numbers of its records. */
+  readonly label: string;
+  /** One sentence, with its real numbers. */
+  readonly text: string;
+  /** When it should arrive. It takes longer if its link is cut or its receiver is frozen. */
+  readonly dueMs: number;
+}
+
+/** A message has reached its receiver, or never will. */
+export interface Arrival extends Timed<'arrival'> {
+  readonly id: number;
+  readonly isDropped: boolean;
+}
+
+/** The counts of the lab's records, which are numbered from 1. */
+export interface Totals extends Timed<'totals'> {
+  readonly sent: number;
+  readonly acknowledged: number;
+  /** The producer was told that they failed. */
+  readonly failed: number;
+  readonly read: number;
+  /** They were acknowledged, and a later leader lacks them. */
+  readonly lost: number;
 }
 
 /** The metadata that the controllers have committed. */
