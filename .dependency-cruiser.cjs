@@ -127,9 +127,15 @@ const layers = [
   ),
   forbid(
     'ports-do-not-import-implementations',
-    'Port implementations belong in proto/runtime/node or test/support.',
+    'Port implementations belong in proto/runtime/node or proto/virtual.',
     { path: '^proto/runtime/[^/]+\\.ts$' },
     { pathNot: ['^proto/(runtime/[^/]+\\.ts$|model/|generated/)', '^(node:)?events$'] },
+  ),
+  forbid(
+    'virtual-ports-are-for-simulations',
+    'Real nodes and clients do not run on proto/virtual. Take the port as an argument.',
+    { path: product, pathNot: '^(proto/virtual|broker/(testing|tools))/' },
+    { path: '^proto/virtual/' },
   ),
   forbid(
     'client-loads-no-server-libraries',

@@ -2,8 +2,8 @@
 
 import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
+import type { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { oneOf } from '../fuzz/random.ts';
-import type { SeededRandom } from '../support/runtime/seeded-random.ts';
 import { setDiskFaults } from './disk/faulty-disk.ts';
 import {
   alter,

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { until } from '../../broker/testing/cluster-view.ts';
 import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import type { Client } from '../../client/index.ts';
+import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { oneOf } from '../fuzz/random.ts';
 import {
   type DamageKind,
@@ -11,7 +12,6 @@ import {
   type FileDamage,
   findRefusal,
 } from '../support/file-damage.ts';
-import { SeededRandom } from '../support/runtime/seeded-random.ts';
 import type { DamageCluster } from './damage-cluster.ts';
 
 /**

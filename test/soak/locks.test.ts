@@ -4,10 +4,10 @@ import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
 import { locksTopic } from '../../proto/metadata/topic-name.ts';
 import { internalPartition } from '../../proto/records/internal-partition.ts';
+import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { type LockWorkload, startLockWorkload } from '../chaos/workloads/locks.ts';
 import { contendedLock, guardedTopic } from '../support/locks/contender.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
-import { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 it('keeps grants linearizable and stale tokens out of the log through pauses, kills and partitions', async () => {
   const cluster = await ProcessCluster.start({ nodes: 3, network: 'local', disk: 'lossy' });

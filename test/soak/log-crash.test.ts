@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
-import { SeededRandom } from '../support/runtime/seeded-random.ts';
 
 const kills = Number(process.env['KILLS'] ?? 100);
 const seed = process.env['SEED'] ?? '1';

@@ -4,6 +4,7 @@ import { logName } from '../../../broker/storage/log-key.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import {
   after,
   clusterOf,
@@ -15,7 +16,6 @@ import {
 import { liveHeapBytes } from '../../support/live-heap.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { allOf, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from '../storage/batches.ts';
 import { created, opened } from './support/election-images.ts';
 import { createManager } from './support/manager-fixture.ts';

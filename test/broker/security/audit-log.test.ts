@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { limits } from '../../../proto/model/limits.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
-import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 
 const denied = { operation: 'read', resourceType: 'topic', resourceName: 'wages' } as const;
 const principal = (name: string) => ({ name, host: '10.0.0.1', roles: [] });

@@ -8,9 +8,9 @@ import {
 } from '../../../broker/storage/data-directory.ts';
 import { clusterId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
+import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { allOf, failWith, onOperation, onPath, skip } from '../../support/runtime/disk-faults.ts';
-import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 const identity = {
   clusterId: clusterId('00000000-0000-4000-8000-00000000000a'),

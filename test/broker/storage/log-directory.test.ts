@@ -6,6 +6,7 @@ import { LogChanges, logTables } from '../../../broker/storage/log-store.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,
@@ -15,7 +16,6 @@ import {
   onPath,
   slowBy,
 } from '../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { batch } from './batches.ts';
 import { keyOf, LogWorld } from './log-world.ts';
 

@@ -19,8 +19,8 @@ import {
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../../broker/testing/cluster-view.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { oneOf } from '../../fuzz/random.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { addVoter, removeVoter } from './admin-faults.ts';
 import { type FaultContext, othersThan } from './fault.ts';
 import { killHard } from './process-faults.ts';

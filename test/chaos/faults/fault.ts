@@ -3,8 +3,8 @@
 import { until } from '../../../broker/testing/cluster-view.ts';
 import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import type { Client, PartitionInfo } from '../../../client/index.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { oneOf } from '../../fuzz/random.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export interface FaultContext {
   readonly cluster: ProcessCluster;

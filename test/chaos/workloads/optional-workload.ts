@@ -1,6 +1,6 @@
 import type { Client, ReadRecord } from '../../../client/index.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import type { ProcessCluster } from '../../support/process-cluster.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { replicationFactor } from '../faults/fault.ts';
 
 /** Starts a workload that runs beside the producers and readers, on topics of its own. */

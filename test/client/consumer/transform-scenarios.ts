@@ -4,8 +4,8 @@ import { deepStrictEqual, ok } from 'node:assert';
 import type { TransformHandler, TransformOptions } from '../../../client/consumer/transform.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export const deadLetter = { topic: 'dead' };
 export const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at);

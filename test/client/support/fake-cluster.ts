@@ -34,10 +34,13 @@ import { checkProducedBatch, checkTimestamps } from '../../../proto/records/prod
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { RpcServer, RpcStream } from '../../../proto/runtime/rpc.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import { type MemoryRpcHost, MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
-import { VirtualTime } from '../../support/runtime/virtual-time.ts';
+import {
+  type MemoryRpcHost,
+  MemoryRpcNetwork,
+} from '../../../proto/virtual/rpc/memory-rpc-network.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import { FakeFetchStream, failureOf } from './fake-fetch-stream.ts';
 import { FakePartition } from './fake-partition.ts';
 

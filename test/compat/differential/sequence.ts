@@ -9,9 +9,9 @@ import { createTopicsApi, deleteTopicsApi } from '../../../proto/kafka/messages/
 import { listOffsetsApi } from '../../../proto/kafka/messages/records.ts';
 import type { Decoded, Encodable, KafkaApi } from '../../../proto/kafka/schema.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { versionsOf } from '../../support/kafka-apis.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 
 export interface Family {
   readonly name: string;

@@ -7,11 +7,11 @@ import { raftTiming } from '../../../controller/raft/timing.ts';
 import { createLinkTransport } from '../../../controller/raft/transport.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import type { WorldNode } from '../../proto/link/link-world.ts';
 import type { MemoryWorld } from '../../proto/link/memory-world.ts';
 import { HashMachine } from '../../sim/quorum/hash-machine.ts';
-import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';
 
 export interface LinkedMember {

@@ -8,14 +8,14 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import { testIdentity, type WorldNode } from '../../proto/link/link-world.ts';
 import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { HashMachine } from '../../sim/quorum/hash-machine.ts';
 import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
-import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';
 import { type LinkedMember, leaderOf, startMember, stopMember, voterAt } from './linked-member.ts';
 

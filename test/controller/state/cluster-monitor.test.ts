@@ -6,6 +6,7 @@ import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { incarnationId, nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import {
   registered,
   state,
@@ -13,7 +14,6 @@ import {
   topicWith,
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
-import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { loneController } from '../lone-controller.ts';
 
 /** A monitor with one broker, on a controller that commits immediately. */

@@ -9,8 +9,8 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, storageId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
-import { VirtualTime } from '../../support/runtime/virtual-time.ts';
 import { loneController } from '../lone-controller.ts';
 
 /** A heartbeat from broker 1. A higher epoch may be known only to a newer controller. */

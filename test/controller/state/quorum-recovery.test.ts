@@ -10,6 +10,7 @@ import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { clusterId, nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, logIndex, term } from '../../../proto/model/offset.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
 import {
   nodes,
   registered,
@@ -18,7 +19,6 @@ import {
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
-import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
 
 const unfenced = [1, 2, 3].map((id) =>
   record('brokerUnfenced', { nodeId: nodeId(id), brokerEpoch: brokerEpoch(3) }),

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { Backoff, backoffDelayMs } from '../../../proto/runtime/backoff.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 
 const policy = { minMs: 10, maxMs: 50 };
 

@@ -4,7 +4,7 @@
  */
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { choose } from '../world.ts';
 

@@ -5,8 +5,8 @@
 import type { PointChoice } from '../../../broker/backup/restore-source.ts';
 import type { Client } from '../../../client/client.ts';
 import type { Catalog, PointEntry } from '../../../proto/model/recovery-point.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { type BucketBehavior, promptResponse } from '../../support/runtime/memory-bucket.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { ClusterFaults } from '../cluster/faults.ts';
 import { SimCluster } from '../cluster/sim-cluster.ts';
 import { type ClusterSwarm, drawClusterSwarm } from '../cluster/swarm.ts';

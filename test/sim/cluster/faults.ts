@@ -3,7 +3,7 @@
  * durability guarantees: disks keep flushed data, and a disk is lost only after the previous loss
  * has been re-replicated.
  */
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { choose } from '../world.ts';
 import { copyStorage, type MachineStorage } from './machine-storage.ts';
 import type { Reduction } from './reduction.ts';

@@ -1,8 +1,8 @@
 /** A node's persistent storage, which can be copied like a virtual machine snapshot. */
-import { type MemoryDirectory, makeDirectory } from '../../support/runtime/directory-tree.ts';
-import { MemoryDisk } from '../../support/runtime/memory-disk.ts';
-import { MemoryFile } from '../../support/runtime/memory-file.ts';
-import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
+import { type MemoryDirectory, makeDirectory } from '../../../proto/virtual/directory-tree.ts';
+import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import { MemoryFile } from '../../../proto/virtual/memory-file.ts';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
 
 export interface MachineStorage {
   readonly disk: MemoryDisk;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { nodes, state } from '../../proto/metadata/metadata-builders.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { World } from '../world.ts';
 import { SimCluster } from './sim-cluster.ts';
 import { drawClusterSwarm } from './swarm.ts';

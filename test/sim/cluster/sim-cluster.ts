@@ -10,10 +10,10 @@ import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { Network } from '../../../proto/model/network.ts';
+import type { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
+import type { VirtualClock, VirtualClockOptions } from '../../../proto/virtual/virtual-clock.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
-import type { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
 import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
-import type { VirtualClock, VirtualClockOptions } from '../../support/runtime/virtual-clock.ts';
 import type { World } from '../world.ts';
 import { clientRoundTripMs, connectHosts } from './sim-network.ts';
 import { SimNode } from './sim-node.ts';

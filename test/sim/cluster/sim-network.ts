@@ -1,8 +1,8 @@
 /** Applies the description of a network to the simulator's peer and client connections. */
 import { nodeId } from '../../../proto/model/ids.ts';
 import type { Host, Network, Route } from '../../../proto/model/network.ts';
-import type { Distances, MemoryDelay } from '../../support/link/memory-network.ts';
-import { MemoryRpcNetwork } from '../../support/rpc/memory-rpc-network.ts';
+import type { Distances, MemoryDelay } from '../../../proto/virtual/link/memory-network.ts';
+import { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
 import type { World } from '../world.ts';
 
 /** Every packet takes the `base` delay, plus that of its route. Returns the clients' network. */

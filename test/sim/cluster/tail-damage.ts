@@ -1,8 +1,8 @@
 /** Damage to the end of a log that recovery cannot distinguish from an interrupted write. */
 
-import { findNode } from '../../support/runtime/directory-tree.ts';
+import { findNode } from '../../../proto/virtual/directory-tree.ts';
+import type { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
 import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
-import type { MemoryDisk } from '../../support/runtime/memory-disk.ts';
 
 export const tailDamageKinds = ['flipped bit', 'missing batch', 'missing segment'] as const;
 export type TailDamage = (typeof tailDamageKinds)[number];

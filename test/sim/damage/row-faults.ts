@@ -3,7 +3,7 @@ import { checksumTable } from '../../../broker/storage/checksummed-store.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { indexTables } from '../../../broker/storage/segment/index-store.ts';
 import type { KeyValueEntry } from '../../../proto/runtime/key-value.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import type { MachineStorage } from '../cluster/machine-storage.ts';
 import { choose, type World } from '../world.ts';
 

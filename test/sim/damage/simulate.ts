@@ -4,7 +4,7 @@
  * of a batch, which must then be reported.
  */
 import { offset } from '../../../proto/model/offset.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { copyStorage, type MachineStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { choose, formatError, type RunResult, Violation, World } from '../world.ts';

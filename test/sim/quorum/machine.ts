@@ -8,9 +8,9 @@ import { clusterId, incarnationId, type NodeId, type StorageId } from '../../../
 import type { KeyValueOpener } from '../../../proto/runtime/key-value.ts';
 import type { LinkEndpoint } from '../../../proto/runtime/link.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { MemoryKeyValueStorage } from '../../support/runtime/memory-key-value.ts';
-import type { SeededRandom } from '../../support/runtime/seeded-random.ts';
-import type { VirtualClock } from '../../support/runtime/virtual-clock.ts';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
+import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
 import type { World } from '../world.ts';
 
 /** The resources of one process. They all stop working when it crashes. */

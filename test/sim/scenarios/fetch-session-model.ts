@@ -6,6 +6,7 @@ import { deepStrictEqual, ok } from 'node:assert';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { fetchApi } from '../../../proto/kafka/messages/records.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import {
   type FetchRequest,
   type FetchResponse,
@@ -13,7 +14,6 @@ import {
   partitionsOf,
 } from '../../support/fetch-session-client.ts';
 import type { KafkaTestClient } from '../../support/kafka-client.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
 import { kafkaErrorName } from '../cluster/clients/kafka-brokers.ts';
 import { choose } from '../world.ts';
 import { startCluster } from './setup.ts';

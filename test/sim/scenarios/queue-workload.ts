@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { SimQueues } from '../cluster/queues/workload.ts';
 import { createCluster } from './setup.ts';
 

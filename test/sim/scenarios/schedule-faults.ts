@@ -3,7 +3,7 @@ import { ok } from 'node:assert';
 // Virtual time would run on while the client imports it.
 import 'croner';
 import { openClient } from '../../../client/client.ts';
-import { SeededRandom } from '../../support/runtime/seeded-random.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { auditSchedule, everySecond } from '../../support/schedule-audit.ts';
 import { connectClient, createCluster } from './setup.ts';
 

@@ -4,11 +4,11 @@ import { describe, expect, it, test } from 'vitest';
 import { lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
+import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
 import { contentOf, fileSystemConformance } from '../../proto/runtime/file-system.conformance.ts';
 import { keyValueConformance, putOf, textOf } from '../../proto/runtime/key-value.conformance.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
-import { MemoryDisk } from '../runtime/memory-disk.ts';
-import { MemoryKeyValueStorage } from '../runtime/memory-key-value.ts';
 import { LossyFileSystem } from './lossy-file-system.ts';
 import { lossyKeyValueOpener } from './lossy-key-value.ts';
 

@@ -1,7 +1,7 @@
 import type { RpcChannel, RpcServer } from '../../../proto/runtime/rpc.ts';
+import { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import type { RpcFixture } from '../../proto/rpc/rpc-fixture.ts';
-import { VirtualTime } from '../runtime/virtual-time.ts';
-import { MemoryRpcNetwork } from './memory-rpc-network.ts';
 
 /** Host `c` with the client and host `s` with the server, on one virtual time. */
 export class MemoryRpcFixture implements RpcFixture {

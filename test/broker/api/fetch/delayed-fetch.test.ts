@@ -6,10 +6,10 @@ import {
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { oneOf } from '../../../fuzz/random.ts';
 import { noPeers } from '../../../support/no-peers.ts';
 import { hang, onOperation } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
 import { batch } from '../../storage/batches.ts';
 import {

@@ -21,9 +21,9 @@ import {
   type Revision,
   revision,
 } from '../../../../proto/model/offset.ts';
+import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
 import { after, state, theTopic, topicWith } from '../../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
-import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';
 import { topic } from '../../storage/log-world.ts';
 import { FakeMetadata, serveApi, singlePartition } from '../api-fixture.ts';

@@ -10,6 +10,7 @@ import { MetadataUpdate } from '../../../../proto/generated/highwater/v1/metadat
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { DecisionWorld } from '../../../controller/state/decision-world.ts';
 import {
   after,
@@ -22,7 +23,6 @@ import {
   uuid,
 } from '../../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { FakeMetadata, serveApi } from '../api-fixture.ts';
 
 describe('metadata larger than one message', () => {

@@ -18,8 +18,8 @@ import {
   producerId,
 } from '../../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { commitRequest, loadCoordinator, orCode } from './coordinator-fixture.ts';
 import { classicJoin, joinRequest, topicIdFor } from './group-builders.ts';
 

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { compilePattern, PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { type MetadataImage, topicNamed } from '../../../../proto/metadata/image.ts';
 import { topicId } from '../../../../proto/model/ids.ts';
+import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
 import {
   after,
   clusterOf,
@@ -10,7 +11,6 @@ import {
   topicWith,
   uuid,
 } from '../../../proto/metadata/metadata-builders.ts';
-import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 
 const orders = topicNamed(after(clusterOf(1), topicWith(state([1]))), 'orders');
 

@@ -18,10 +18,10 @@ import {
 import { invariant } from '../../../../proto/model/invariant.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { createScraper, startCluster } from '../../../sim/scenarios/setup.ts';
 import { absurdValues, kafkaApis, sampleMessage } from '../../../support/kafka-apis.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 
 /** One simulated broker with the topic `t`, and a Kafka connection to it. */
 async function setUp() {

@@ -6,6 +6,7 @@ import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
+import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
 import {
   after,
   clusterOf,
@@ -14,7 +15,6 @@ import {
   topicWith,
 } from '../../../proto/metadata/metadata-builders.ts';
 import { allOf, failWith, hang, nth, onOperation } from '../../../support/runtime/disk-faults.ts';
-import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
 import { batch } from '../../storage/batches.ts';
 import { metadata, nodes } from '../core/builders.ts';
 import { batchBytes, createFeed, follower, rate, readMs } from '../support/feed-fixture.ts';

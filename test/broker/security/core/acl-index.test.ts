@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { AclIndex } from '../../../../broker/security/core/acl-index.ts';
 import { type Acl, operationsByResourceType } from '../../../../proto/model/acls.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { choose } from '../../../sim/world.ts';
 import { acl, referenceAllows } from '../../../support/acls.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 
 const tenant = { name: 'tenant', host: '10.0.0.1', roles: [] };
 const stems = ['a', 'aa', 'aab', 'ab', 'abb', 'b', 'ba'];

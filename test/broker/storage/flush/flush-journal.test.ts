@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
 import { retainedBytes } from '../../../../proto/model/buffer-retention.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,
@@ -11,7 +12,6 @@ import {
   onPath,
   shortTo,
 } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

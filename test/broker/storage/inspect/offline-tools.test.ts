@@ -8,8 +8,8 @@ import { BatchBuilder, unsequenced } from '../../../../proto/records/batch-build
 import { stampBatch } from '../../../../proto/records/batch-header.ts';
 import { loadZstd } from '../../../../proto/records/compression/zstd.ts';
 import type { RecordCursor } from '../../../../proto/records/record-cursor.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,
@@ -11,7 +12,6 @@ import {
   shortTo,
   slowBy,
 } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { offset } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,
@@ -8,7 +9,6 @@ import {
   onPath,
   slowBy,
 } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

@@ -3,6 +3,7 @@ import type { PartitionLog } from '../../../../broker/storage/log/partition-log.
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { truncateFile } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,
@@ -13,7 +14,6 @@ import {
   onPath,
   slowBy,
 } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld, runEvents } from '../log-world.ts';
 

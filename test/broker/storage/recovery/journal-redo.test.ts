@@ -6,7 +6,9 @@ import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { batchHeaderBytes, layout } from '../../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';
-import { findNode } from '../../../support/runtime/directory-tree.ts';
+import { findNode } from '../../../../proto/virtual/directory-tree.ts';
+import { MemoryDisk } from '../../../../proto/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,
@@ -15,8 +17,6 @@ import {
   onOperation,
   onPath,
 } from '../../../support/runtime/disk-faults.ts';
-import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

@@ -2,18 +2,17 @@ import { describe, expect, it } from 'vitest';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
+import { type FaultPredicate, type FileOperation } from '../../../../proto/virtual/disk-faults.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,
-  type FaultPredicate,
-  type FileOperation,
   failWith,
   hang,
   nth,
   onOperation,
   onPath,
 } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

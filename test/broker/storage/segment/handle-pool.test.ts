@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { MemoryDisk } from '../../../../proto/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import {
   allOf,
   hang,
@@ -10,8 +12,6 @@ import {
   onPath,
   slowBy,
 } from '../../../support/runtime/disk-faults.ts';
-import { MemoryDisk } from '../../../support/runtime/memory-disk.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,
@@ -10,7 +11,6 @@ import {
   onOperation,
   onPath,
 } from '../../../support/runtime/disk-faults.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

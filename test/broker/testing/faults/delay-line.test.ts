@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { DelayLine } from '../../../../broker/testing/faults/delay-line.ts';
 import { Network, type NetworkDescription } from '../../../../proto/model/network.ts';
-import { VirtualTime } from '../../../support/runtime/virtual-time.ts';
+import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
 
 /** Opens connections from node 1 to node 2, which record what arrives and when. */
 function setUp(description: NetworkDescription) {

@@ -10,9 +10,9 @@ import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { serve, serverCommand } from '../../../../broker/tools/cli/server-command.ts';
 import { runCommand } from '../../../../client/cli/command-line.ts';
+import { MemoryKeyValueStorage } from '../../../../proto/virtual/memory-key-value.ts';
 import { builtCommand } from '../../../support/built-command.ts';
 import { hang } from '../../../support/runtime/disk-faults.ts';
-import { MemoryKeyValueStorage } from '../../../support/runtime/memory-key-value.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 
 describe('highwater server', () => {

@@ -6,8 +6,8 @@
 import { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits.ts';
+import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { Violation } from '../../../scenario/replication/violation.ts';
-import { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import { QueueHarness } from './queue-harness.ts';
 
 const errorCodes = ['NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE'] as const;

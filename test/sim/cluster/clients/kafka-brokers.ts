@@ -7,9 +7,9 @@ import {
   zeroUuid,
 } from '../../../../proto/kafka/schema.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
+import type { MemoryRpcHost } from '../../../../proto/virtual/rpc/memory-rpc-network.ts';
+import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
-import type { MemoryRpcHost } from '../../../support/rpc/memory-rpc-network.ts';
-import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 
 export interface KafkaLeader {

@@ -8,8 +8,8 @@ import {
   isControl,
   isTransactional,
 } from '../../../../proto/records/control-batch.ts';
+import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { decodeBatches } from '../../../broker/storage/cleaner/keyed-batches.ts';
-import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import type { TransactionHistory } from '../../checkers/transaction-history.ts';
 import { choose } from '../../world.ts';
 import { KafkaConnections } from './kafka-connections.ts';

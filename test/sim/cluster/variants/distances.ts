@@ -7,7 +7,7 @@ import {
   type NetworkPreset,
   networkPresets,
 } from '../../../../proto/model/network.ts';
-import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
+import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm } from '../swarm.ts';

@@ -7,6 +7,8 @@ import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../../proto/metadata/topic-name.ts';
 import type { PartitionNumber } from '../../../../proto/model/ids.ts';
 import { internalPartition } from '../../../../proto/records/internal-partition.ts';
+import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../../proto/virtual/virtual-clock.ts';
 import {
   Contender,
   contendedLock,
@@ -20,8 +22,6 @@ import {
   type GuardedRecord,
   type LockEvent,
 } from '../../../support/locks/lock-history.ts';
-import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
-import type { VirtualClock } from '../../../support/runtime/virtual-clock.ts';
 import { choose, formatError, Violation } from '../../world.ts';
 import { halted } from '../convergence.ts';
 import type { SimCluster } from '../sim-cluster.ts';

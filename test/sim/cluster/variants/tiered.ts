@@ -4,12 +4,12 @@
  */
 import { type Client, openClient } from '../../../../client/client.ts';
 import { partitionOf } from '../../../../proto/metadata/image.ts';
+import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import {
   type BucketBehavior,
   type BucketRequest,
   promptResponse,
 } from '../../../support/runtime/memory-bucket.ts';
-import type { SeededRandom } from '../../../support/runtime/seeded-random.ts';
 import type { CommittedRecordsChecker } from '../../checkers/durability.ts';
 import { parseBucketKey, TieringChecker } from '../../checkers/tiering.ts';
 import { choose, Violation } from '../../world.ts';

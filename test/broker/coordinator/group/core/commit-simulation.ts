@@ -20,8 +20,8 @@ import { decideTransactionEnd } from '../../../../../broker/coordinator/group/co
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
 import { type PartitionKey, producerId } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, producerEpoch } from '../../../../../proto/model/offset.ts';
+import { SeededRandom } from '../../../../../proto/virtual/seeded-random.ts';
 import { Violation } from '../../../../scenario/replication/violation.ts';
-import { SeededRandom } from '../../../../support/runtime/seeded-random.ts';
 import { imageWithTopics, joinRequest } from '../group-builders.ts';
 
 /** A message from a member. Messages on one stream arrive in order. */

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { PackedMap } from '../../../../../broker/coordinator/transaction/core/packed-map.ts';
+import { SeededRandom } from '../../../../../proto/virtual/seeded-random.ts';
 import { liveBufferBytes } from '../../../../support/live-heap.ts';
-import { SeededRandom } from '../../../../support/runtime/seeded-random.ts';
 
 const bytes = (text: string) => Buffer.from(text);
 

@@ -2,7 +2,7 @@
  * A file on a MemoryDisk. It has visible content (the page cache), durable content, and an ordered
  * list of the unsynced changes between them. A power loss keeps, drops or tears each change.
  */
-import type { Random } from '../../../proto/runtime/random.ts';
+import type { Random } from '../runtime/random.ts';
 
 /**
  * What a power loss does to unsynced changes:

@@ -1,10 +1,10 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { limits } from '../../../proto/model/limits.ts';
-import { chat, echo } from '../../proto/rpc/raw-methods.ts';
-import { describeRpc } from '../../proto/rpc/rpc.conformance.ts';
-import { failure, openChat, rejection, text } from '../../proto/rpc/rpc-fixture.ts';
-import { StreamProbe } from '../../proto/rpc/stream-probe.ts';
-import { MemoryRpcFixture } from './memory-rpc-fixture.ts';
+import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
+import { chat, echo } from '../rpc/raw-methods.ts';
+import { describeRpc } from '../rpc/rpc.conformance.ts';
+import { failure, openChat, rejection, text } from '../rpc/rpc-fixture.ts';
+import { StreamProbe } from '../rpc/stream-probe.ts';
 
 describeRpc('in memory', () => new MemoryRpcFixture());
 

@@ -1,10 +1,10 @@
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { describeLifecycle } from '../../proto/link/lifecycle-conformance.ts';
-import { acceptAll, recorder } from '../../proto/link/link-world.ts';
-import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
-import { describeStreams } from '../../proto/link/stream-conformance.ts';
+import { describeLifecycle } from '../link/lifecycle-conformance.ts';
+import { acceptAll, recorder } from '../link/link-world.ts';
+import { createMemoryWorld, type MemoryWorld } from '../link/memory-world.ts';
+import { describeStreams } from '../link/stream-conformance.ts';
 
 describeStreams('the simulated network', () => createMemoryWorld());
 describeLifecycle('the simulated network', () => createMemoryWorld());

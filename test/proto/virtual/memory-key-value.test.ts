@@ -1,14 +1,17 @@
 import { describe, expect, test } from 'vitest';
+import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import {
-  codeOf,
-  keyValueConformance,
-  putOf,
-  textOf,
-} from '../../proto/runtime/key-value.conformance.ts';
-import { allOf, failWith, hang, nth, onOperation, onPath, skip } from './disk-faults.ts';
-import { MemoryKeyValueStorage } from './memory-key-value.ts';
-import { SeededRandom } from './seeded-random.ts';
-import { VirtualTime } from './virtual-time.ts';
+  allOf,
+  failWith,
+  hang,
+  nth,
+  onOperation,
+  onPath,
+  skip,
+} from '../../support/runtime/disk-faults.ts';
+import { codeOf, keyValueConformance, putOf, textOf } from '../runtime/key-value.conformance.ts';
 
 describe.each(['commit', 'flush'] as const)(
   'MemoryKeyValueStorage with visibility at %s',

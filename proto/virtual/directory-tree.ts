@@ -3,7 +3,7 @@
  * or remove becomes durable once every directory that it touches is synced. Until then, a power
  * loss can undo any subset of the changes. A rename is always atomic.
  */
-import type { Random } from '../../../proto/runtime/random.ts';
+import type { Random } from '../runtime/random.ts';
 import type { CrashMode, MemoryFile } from './memory-file.ts';
 
 export type TreeNode = MemoryFile | MemoryDirectory;

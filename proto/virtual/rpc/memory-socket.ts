@@ -1,7 +1,7 @@
 /** Byte sockets on a simulated TCP connection. */
 
-import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import type { ByteSocket, SocketHandlers } from '../../../proto/runtime/socket.ts';
+import { copyUnpooled } from '../../model/buffer-retention.ts';
+import type { ByteSocket, SocketHandlers } from '../../runtime/socket.ts';
 import type { ConnectionEnd } from './connection-end.ts';
 
 /** One end. A write completes once the other end has read it, so pausing blocks the writer. */

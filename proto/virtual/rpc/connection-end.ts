@@ -3,8 +3,8 @@
  * end can consider the connection open after the other has dropped it. An end closes when its
  * keepalive times out, and a packet to a closed end triggers a reset.
  */
-import { limits } from '../../../proto/model/limits.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
+import { limits } from '../../model/limits.ts';
+import type { Clock } from '../../runtime/clock.ts';
 
 /** A call that is notified when its connection is lost. */
 export interface CallOnConnection {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { randomConformance } from '../../proto/runtime/random.conformance.ts';
-import { SeededRandom } from './seeded-random.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { randomConformance } from '../runtime/random.conformance.ts';
 
 describe('SeededRandom conformance', () => {
   randomConformance(() => new SeededRandom(7));

@@ -1,7 +1,7 @@
 /** The client and server transports of a simulated call, connected by packets on virtual time. */
 
-import { limits } from '../../../proto/model/limits.ts';
-import type { RpcStatus } from '../../../proto/rpc/status.ts';
+import { limits } from '../../model/limits.ts';
+import type { RpcStatus } from '../../rpc/status.ts';
 import type {
   AcceptCall,
   ClientTransport,
@@ -10,9 +10,9 @@ import type {
   OutgoingCall,
   ServerTransport,
   ServerTransportListener,
-} from '../../../proto/rpc/transport.ts';
-import type { RpcBytes } from '../../../proto/runtime/rpc.ts';
-import { type ClientLane, schedulerOf } from '../../../proto/runtime/scheduler.ts';
+} from '../../rpc/transport.ts';
+import type { RpcBytes } from '../../runtime/rpc.ts';
+import { type ClientLane, schedulerOf } from '../../runtime/scheduler.ts';
 import type { CallOnConnection, ConnectionEnd } from './connection-end.ts';
 
 const unavailable = 14;

@@ -1,12 +1,14 @@
 import { describe, expect, test } from 'vitest';
 import { writeAll } from '../../../proto/runtime/file-system.ts';
+import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import {
-  contentOf,
-  errnoOf,
-  fileSystemConformance,
-  put,
-} from '../../proto/runtime/file-system.conformance.ts';
-import { flipBit, rememberRange, truncateFile, zeroRange } from './disk-damage.ts';
+  flipBit,
+  rememberRange,
+  truncateFile,
+  zeroRange,
+} from '../../support/runtime/disk-damage.ts';
 import {
   allOf,
   failWith,
@@ -17,10 +19,13 @@ import {
   shortTo,
   skip,
   slowBy,
-} from './disk-faults.ts';
-import { MemoryDisk } from './memory-disk.ts';
-import { SeededRandom } from './seeded-random.ts';
-import { VirtualTime } from './virtual-time.ts';
+} from '../../support/runtime/disk-faults.ts';
+import {
+  contentOf,
+  errnoOf,
+  fileSystemConformance,
+  put,
+} from '../runtime/file-system.conformance.ts';
 
 const random = new SeededRandom(3);
 

@@ -4,8 +4,8 @@
  * Pausing the clock simulates SIGSTOP: time passes, and due callbacks run in order after `resume`.
  * Stopping it simulates a crash: no callback ever runs again.
  */
-import { invariant } from '../../../proto/model/invariant.ts';
-import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
+import { invariant } from '../model/invariant.ts';
+import type { Clock, Timer } from '../runtime/clock.ts';
 import type { QueuedEvent } from './event-queue.ts';
 
 /** How a node's clock deviates from true time. By default, it does not. */

@@ -7,8 +7,8 @@
  *
  * Time is counted in integer microseconds, so rounding does not depend on the length of a run.
  */
-import { invariant } from '../../../proto/model/invariant.ts';
-import type { Timer } from '../../../proto/runtime/clock.ts';
+import { invariant } from '../model/invariant.ts';
+import type { Timer } from '../runtime/clock.ts';
 import { EventQueue } from './event-queue.ts';
 import { VirtualClock, type VirtualClockOptions, VirtualEvent } from './virtual-clock.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
-import { clockConformance } from '../../proto/runtime/clock.conformance.ts';
-import { VirtualTime } from './virtual-time.ts';
+import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { clockConformance } from '../runtime/clock.conformance.ts';
 
 describe('VirtualClock', () => {
   clockConformance(() => {

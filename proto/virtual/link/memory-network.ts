@@ -6,12 +6,12 @@
  * It uses only its `Random` and `Clock`, so the same seed and calls give the same deliveries.
  */
 
-import type { Wire, WireHandlers, WireListener, WireNetwork } from '../../../proto/link/wire.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeId } from '../../../proto/model/ids.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { PeerAddress } from '../../../proto/runtime/link.ts';
-import type { Random } from '../../../proto/runtime/random.ts';
+import type { Wire, WireHandlers, WireListener, WireNetwork } from '../../link/wire.ts';
+import { HighwaterError } from '../../model/errors.ts';
+import type { NodeId } from '../../model/ids.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import type { PeerAddress } from '../../runtime/link.ts';
+import type { Random } from '../../runtime/random.ts';
 import { MemoryEnd, MemoryPipe } from './memory-connection.ts';
 
 export interface MemoryDelay {

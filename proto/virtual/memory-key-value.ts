@@ -6,9 +6,9 @@
  * the in-flight commits. An `unsynced` store can also lose individual entries, which exposes code
  * that reads it after an unclean shutdown instead of wiping it.
  */
-import { HighwaterError } from '../../../proto/model/errors.ts';
-import { invariant } from '../../../proto/model/invariant.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
+import { HighwaterError } from '../model/errors.ts';
+import { invariant } from '../model/invariant.ts';
+import type { Clock } from '../runtime/clock.ts';
 import {
   checkKey,
   type KeyRange,
@@ -17,8 +17,8 @@ import {
   type KeyValueEntry,
   type KeyValueOpener,
   type KeyValueStore,
-} from '../../../proto/runtime/key-value.ts';
-import type { Random } from '../../../proto/runtime/random.ts';
+} from '../runtime/key-value.ts';
+import type { Random } from '../runtime/random.ts';
 import { DiskFaults } from './disk-faults.ts';
 
 /**

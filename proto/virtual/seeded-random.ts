@@ -4,8 +4,8 @@
  * `fork(label)` depends only on the seed and the label. An extra draw in one subsystem therefore
  * does not affect the others, and recorded seeds stay reproducible.
  */
-import { invariant } from '../../../proto/model/invariant.ts';
-import type { Random } from '../../../proto/runtime/random.ts';
+import { invariant } from '../model/invariant.ts';
+import type { Random } from '../runtime/random.ts';
 
 export class SeededRandom implements Random {
   /** The hashed seed, from which forks are derived. */

@@ -2,8 +2,8 @@
  * A simulated connection: two ends, with a pipe for each direction. Like TCP, it delivers bytes in
  * order or closes. `destroy` discards in-flight data, while `end` delivers it.
  */
-import type { Wire, WireCloseReason, WireHandlers } from '../../../proto/link/wire.ts';
-import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
+import type { Wire, WireCloseReason, WireHandlers } from '../../link/wire.ts';
+import type { Clock, Timer } from '../../runtime/clock.ts';
 
 export class MemoryEnd implements Wire {
   readonly remote: string;

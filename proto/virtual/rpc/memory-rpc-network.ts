@@ -5,20 +5,20 @@
  * Addresses are `host:port` with arbitrary host names. Tests can hold packets in one direction,
  * break connections, and crash hosts.
  */
-import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { CallAcceptor, HandlerTable } from '../../../proto/rpc/call-acceptor.ts';
-import { CallChannel } from '../../../proto/rpc/channel.ts';
-import type { RpcStatus } from '../../../proto/rpc/status.ts';
+import { HighwaterError } from '../../model/errors.ts';
+import { limits } from '../../model/limits.ts';
+import { CallAcceptor, HandlerTable } from '../../rpc/call-acceptor.ts';
+import { CallChannel } from '../../rpc/channel.ts';
+import type { RpcStatus } from '../../rpc/status.ts';
 import type {
   AcceptCall,
   ClientTransport,
   ClientTransportListener,
   OutgoingCall,
-} from '../../../proto/rpc/transport.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
-import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
-import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
+} from '../../rpc/transport.ts';
+import type { Clock } from '../../runtime/clock.ts';
+import { type Logger, silentLogger } from '../../runtime/logger.ts';
+import { MemoryBudget } from '../../runtime/memory-budget.ts';
 import type {
   RpcBytes,
   RpcChannel,
@@ -28,14 +28,14 @@ import type {
   StreamMethod,
   UnaryHandler,
   UnaryMethod,
-} from '../../../proto/runtime/rpc.ts';
-import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
+} from '../../runtime/rpc.ts';
+import { schedulerOf } from '../../runtime/scheduler.ts';
 import type {
   ByteSocket,
   PortResources,
   SocketHandlers,
   SocketProtocol,
-} from '../../../proto/runtime/socket.ts';
+} from '../../runtime/socket.ts';
 import { ConnectionEnd } from './connection-end.ts';
 import { MemoryClientCall } from './memory-call.ts';
 import { MemorySocket } from './memory-socket.ts';
