@@ -3,9 +3,11 @@
  * durability guarantees: disks keep flushed data, and a disk is lost only after the previous loss
  * has been re-replicated.
  */
+
+import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
 import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { choose } from '../world.ts';
-import { copyStorage, type MachineStorage } from './machine-storage.ts';
+import { copyStorage } from './machine-storage.ts';
 import type { Reduction } from './reduction.ts';
 import type { SimCluster } from './sim-cluster.ts';
 import type { SimNode } from './sim-node.ts';

@@ -1,17 +1,8 @@
-/** A node's persistent storage, which can be copied like a virtual machine snapshot. */
+/** Copies a node's persistent storage, like a virtual machine snapshot. */
+import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
 import { type MemoryDirectory, makeDirectory } from '../../../proto/virtual/directory-tree.ts';
 import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
 import { MemoryFile } from '../../../proto/virtual/memory-file.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
-
-export interface MachineStorage {
-  readonly disk: MemoryDisk;
-  readonly storage: MemoryKeyValueStorage;
-}
-
-export function emptyStorage(): MachineStorage {
-  return { disk: new MemoryDisk(), storage: new MemoryKeyValueStorage() };
-}
 
 /** Copies the storage of a stopped node. */
 export function copyStorage({ disk, storage }: MachineStorage): MachineStorage {

@@ -4,6 +4,7 @@ import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { Authenticator } from '../../../broker/security/authenticator.ts';
 import { parseRole } from '../../../broker/security/core/acl-index.ts';
+import { clientRoundTripMs, connectHosts } from '../../../broker/testing/virtual-network.ts';
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
@@ -15,7 +16,6 @@ import type { VirtualClock, VirtualClockOptions } from '../../../proto/virtual/v
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import type { World } from '../world.ts';
-import { clientRoundTripMs, connectHosts } from './sim-network.ts';
 import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
 import { machineOf } from './variants/machines.ts';

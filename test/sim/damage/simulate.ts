@@ -3,9 +3,11 @@
  * back without an operator while one intact copy of it exists. Some seeds end by destroying all copies
  * of a batch, which must then be reported.
  */
+
+import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
-import { copyStorage, type MachineStorage } from '../cluster/machine-storage.ts';
+import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { choose, formatError, type RunResult, Violation, World } from '../world.ts';
 import { CopyCounter, type Loser, losses } from './copies.ts';

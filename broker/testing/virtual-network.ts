@@ -1,12 +1,33 @@
-/** Applies the description of a network to the simulator's peer and client connections. */
-import { nodeId } from '../../../proto/model/ids.ts';
-import type { Host, Network, Route } from '../../../proto/model/network.ts';
-import type { Distances, MemoryDelay } from '../../../proto/virtual/link/memory-network.ts';
-import { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
-import type { World } from '../world.ts';
+/** Applies the description of a network to the in-memory connections of peers and clients. */
+import { nodeId } from '../../proto/model/ids.ts';
+import type { Host, Network, Route } from '../../proto/model/network.ts';
+import type {
+  Distances,
+  MemoryDelay,
+  MemoryNetwork,
+} from '../../proto/virtual/link/memory-network.ts';
+import { MemoryRpcNetwork } from '../../proto/virtual/rpc/memory-rpc-network.ts';
+import type { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import type { VirtualTime } from '../../proto/virtual/virtual-time.ts';
 
-/** Every packet takes the `base` delay, plus that of its route. Returns the clients' network. */
-export function connectHosts(world: World, base: MemoryDelay, network: Network): MemoryRpcNetwork {
+/** The time, randomness and peer network that all machines of a virtual cluster share. */
+export interface VirtualWorld {
+  readonly time: VirtualTime;
+  readonly random: SeededRandom;
+  readonly network: MemoryNetwork;
+}
+
+/**
+ * Every packet takes the `base` delay, plus that of its route. Returns the clients' network.
+ * `routeOf` finds a client's route by host names. After healing a route that `network` does not
+ * own, call `releaseUncut` on the result.
+ */
+export function connectHosts(
+  world: VirtualWorld,
+  base: MemoryDelay,
+  network: Network,
+  routeOf = (from: string, to: string): Route => network.route(hostOf(from), hostOf(to)),
+): MemoryRpcNetwork {
   const { latencyMs, jitterMs } = base;
   const baseJitter = world.random.fork('rpc');
   const routeJitter = world.random.fork('route jitter');
@@ -22,7 +43,6 @@ export function connectHosts(world: World, base: MemoryDelay, network: Network):
     transmitMs: (from, to, bytes) => transmitMs(network.route(from, to), bytes),
     isCut: (from, to) => network.route(from, to).state.isCut,
   };
-  const routeOf = (from: string, to: string): Route => network.route(hostOf(from), hostOf(to));
   const rpc = new MemoryRpcNetwork({
     latencyMs: (from, to, bytes) =>
       latencyMs + (jitterMs * baseJitter.below(1024)) / 1024 + delayMs(routeOf(from, to), bytes),
@@ -42,7 +62,7 @@ export function connectHosts(world: World, base: MemoryDelay, network: Network):
   return rpc;
 }
 
-/** What a client's pings would measure: the round trip to one node, or else the longest. */
+/** The round trip that a client's pings would measure to one node, or else the longest. */
 export function clientRoundTripMs(network: Network, address = ''): number {
   const node = hostOf(address.split(':')[0] ?? '');
   const routes = network.routes.filter(
@@ -54,7 +74,11 @@ export function clientRoundTripMs(network: Network, address = ''): number {
   );
 }
 
+export function hostName(node: number): string {
+  return `host-${node}`;
+}
+
 /** Node 1 runs on `host-1`. Every other name is a client's. */
-function hostOf(name: string): Host {
+export function hostOf(name: string): Host {
   return name.startsWith('host-') ? Number(name.slice('host-'.length)) : 'client';
 }
