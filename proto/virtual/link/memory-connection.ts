@@ -5,8 +5,12 @@
 import type { Wire, WireCloseReason, WireHandlers } from '../../link/wire.ts';
 import type { Clock, Timer } from '../../runtime/clock.ts';
 
+/** Sees the bytes that one end writes. It may return a function to call once they arrive or are lost. */
+export type Tap = (bytes: Buffer) => ((hasArrived: boolean) => void) | undefined;
+
 export class MemoryEnd implements Wire {
   readonly remote: string;
+  tap: Tap | undefined;
   readonly #out: MemoryPipe;
   readonly #isStopped: () => boolean;
   #peer: MemoryEnd | undefined;
@@ -58,12 +62,15 @@ export class MemoryEnd implements Wire {
     const bytes = Buffer.concat(parts);
     this.#runOrDefer(() => {
       const { packetBytes } = this.#out;
+      const onEnd = this.tap?.(bytes);
       for (let at = 0; at === 0 || at < bytes.length; at += packetBytes) {
         const packet = bytes.subarray(at, at + packetBytes);
         const isLast = at + packetBytes >= bytes.length;
         this.#out.put({
           bytes: packet.length,
+          drop: isLast ? () => onEnd?.(false) : undefined,
           arrive: () => {
+            if (isLast) onEnd?.(this.#peer?.isClosed === false);
             this.#peer?.arrived(packet);
             if (isLast && this.#handlers !== undefined) written();
           },
@@ -144,6 +151,7 @@ interface PipeItem {
   /** Handled by the OS, so it is delivered even while the receiving process is paused. */
   readonly isForMachine?: boolean;
   readonly bytes?: number;
+  readonly drop?: (() => void) | undefined;
   arrive(): void;
 }
 
@@ -189,7 +197,7 @@ export class MemoryPipe {
 
   /** Drops all in-flight items after the first `count`. */
   keep(count: number): void {
-    this.#items = this.#items.slice(0, count);
+    for (const { item } of this.#items.splice(count)) item.drop?.();
   }
 
   /** Schedules the next delivery, one item per timer. Call it when the route is unblocked. */

@@ -12,7 +12,7 @@ import type { NodeId } from '../../model/ids.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { PeerAddress } from '../../runtime/link.ts';
 import type { Random } from '../../runtime/random.ts';
-import { MemoryEnd, MemoryPipe } from './memory-connection.ts';
+import { MemoryEnd, MemoryPipe, type Tap } from './memory-connection.ts';
 
 export interface MemoryDelay {
   readonly latencyMs: number;
@@ -43,6 +43,8 @@ const firstPort = 20_000;
 export class MemoryNetwork {
   /** The round trips that a new connection takes after TCP's. TLS 1.3 takes one. */
   handshakeRoundTrips = 0;
+  /** Returns the taps of a new connection: for the end that dials, and for the other. */
+  tap: ((dialler: NodeId, target: NodeId) => readonly [Tap, Tap]) | undefined;
   readonly #clock: Clock;
   readonly #random: Random;
   #delay: MemoryDelay = { latencyMs: 0.2, jitterMs: 0.1 };
@@ -178,6 +180,7 @@ export class MemoryNetwork {
     const clientEnd = new MemoryEnd(key, outbound, () => this.#stopped.has(from));
     const inbound = this.#pipe(target, from);
     const serverEnd = new MemoryEnd(`node ${from}`, inbound, () => this.#stopped.has(target));
+    [clientEnd.tap, serverEnd.tap] = this.tap?.(from, target) ?? [];
     clientEnd.join(serverEnd);
     serverEnd.join(clientEnd);
     clientEnd.handle(handlers);

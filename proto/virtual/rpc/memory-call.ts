@@ -13,9 +13,18 @@ import type {
 } from '../../rpc/transport.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';
 import { type ClientLane, schedulerOf } from '../../runtime/scheduler.ts';
+import type { Tap } from '../link/memory-connection.ts';
 import type { CallOnConnection, ConnectionEnd } from './connection-end.ts';
 
 const unavailable = 14;
+
+/** Returns the tap for one direction of a call between two hosts. */
+export type CallTap = (lane: {
+  readonly from: string;
+  readonly to: string;
+  readonly path: string;
+  readonly isRequest: boolean;
+}) => Tap;
 
 /** The client's end of a call. It also creates the server's end. */
 export class MemoryClientCall implements ClientTransport, CallOnConnection {
@@ -29,7 +38,11 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
   #isFinished = false;
 
   constructor(
-    ends: { readonly client: ConnectionEnd; readonly server: ConnectionEnd },
+    ends: {
+      readonly client: ConnectionEnd;
+      readonly server: ConnectionEnd;
+      readonly tap?: CallTap | undefined;
+    },
     call: OutgoingCall,
     listener: ClientTransportListener,
     accept: AcceptCall,
@@ -43,6 +56,14 @@ export class MemoryClientCall implements ClientTransport, CallOnConnection {
     this.#responses = new MessageLane(server, client, {
       onMessage: (bytes) => listener.onMessage(bytes),
       onEnd() {},
+    });
+    const { path } = call;
+    this.#requests.tap = ends.tap?.({ from: client.host, to: server.host, path, isRequest: true });
+    this.#responses.tap = ends.tap?.({
+      from: server.host,
+      to: client.host,
+      path,
+      isRequest: false,
     });
     client.add(this);
     const incoming = {
@@ -206,6 +227,9 @@ interface LaneReceiver {
  * update.
  */
 class MessageLane {
+  tap: Tap | undefined;
+  /** The tap's callbacks for the messages that are on their way. */
+  readonly #inFlight: ReturnType<Tap>[] = [];
   readonly #sender: ConnectionEnd;
   readonly #receiver: ConnectionEnd;
   readonly #target: LaneReceiver;
@@ -230,6 +254,7 @@ class MessageLane {
     for (const parts of batch) {
       const bytes = Buffer.concat(parts);
       this.#unreadBytes += bytes.length;
+      if (this.tap !== undefined && !this.#isStopped) this.#inFlight.push(this.tap(bytes));
       this.#sender.send(() => this.#arrive(bytes), bytes.length);
     }
     if (this.#unreadBytes < limits.rpcWindowBytes) this.#sender.clock.soon(done);
@@ -255,12 +280,14 @@ class MessageLane {
   /** Drops in-flight messages and suppresses all further callbacks. */
   stop(): void {
     this.#isStopped = true;
+    for (const onEnd of this.#inFlight.splice(0)) onEnd?.(false);
     this.#arrived.length = 0;
     this.#blockedWrites = [];
   }
 
   #arrive(bytes: Buffer | undefined): void {
     if (this.#isStopped) return;
+    this.#inFlight.shift()?.(true);
     this.#arrived.push(bytes);
     this.#deliver();
   }

@@ -37,7 +37,7 @@ import type {
   SocketProtocol,
 } from '../../runtime/socket.ts';
 import { ConnectionEnd } from './connection-end.ts';
-import { MemoryClientCall } from './memory-call.ts';
+import { type CallTap, MemoryClientCall } from './memory-call.ts';
 import { MemorySocket } from './memory-socket.ts';
 
 interface MemoryRpcNetworkOptions {
@@ -72,12 +72,15 @@ interface MemoryConnection {
   readonly client: ConnectionEnd;
   readonly server: ConnectionEnd;
   readonly accept: AcceptCall;
+  readonly tap?: CallTap | undefined;
 }
 
 const firstPort = 20_000;
 const dialTimeoutMs = 2_000;
 
 export class MemoryRpcNetwork {
+  /** Sees the messages of the connections that are made from now on. */
+  tap: CallTap | undefined;
   readonly #latencyMs: (from: string, to: string, bytes: number) => number;
   readonly #isCut: (from: string, to: string) => boolean;
   readonly #listeners = new Map<string, MemoryListener>();
@@ -195,7 +198,7 @@ export class MemoryRpcNetwork {
           onResult(undefined);
           return;
         }
-        const connection = { ...entry, accept: listener.accept };
+        const connection = { ...entry, accept: listener.accept, tap: this.tap };
         this.#connections.add(connection);
         onResult(connection);
       });
