@@ -5,7 +5,7 @@
  */
 
 import type { Claim } from '../../../proto/console/lessons.ts';
-import { formatCount, formatMs } from './sentences.ts';
+import { formatCount, formatMs } from './wording.ts';
 
 export class Claims {
   readonly #claims: Claim[] = [];

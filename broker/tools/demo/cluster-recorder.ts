@@ -1,6 +1,6 @@
 /**
- * Records what happens in one cluster of a lesson: what its nodes report, what the lesson does to
- * them, and what its producers are told. It narrates the nodes' events once the lesson has begun.
+ * Records what happens in one cluster of a lesson or of the lab: what its nodes report, what is done
+ * to them, and what its producers are told. It also narrates the nodes' events.
  */
 import type { Receipt } from '../../../client/index.ts';
 import type {
@@ -9,13 +9,32 @@ import type {
   Fact,
   FactOf,
   Failover,
+  LinkState,
+  Members,
   NodeCondition,
+  Party,
 } from '../../../proto/console/lessons.ts';
+import type { Host, Network, Route } from '../../../proto/model/network.ts';
 import { measureFailover } from './failover-phases.ts';
-import type { LoggedEvent, NodeReport } from './node-reporter.ts';
+import type { LoggedEvent, NodeRoles, NodeState } from './node-states.ts';
 import type { Recording } from './recording.ts';
 import { describeEvent, parseElection, partitionOf, type Sentence } from './sentences.ts';
 import type { Story } from './story.ts';
+
+export interface NodeReport {
+  /** On the clock of the recording. */
+  readonly timeMs: number;
+  /** The states that have changed since the last report. */
+  readonly states: readonly NodeState[];
+  readonly event?: LoggedEvent | undefined;
+}
+
+/** Takes the facts. Its `facts` must keep at least the elections and their reports. */
+export type FactSink = Pick<
+  Recording,
+  'facts' | 'elapsedMs' | 'elapsedAt' | 'add' | 'sample' | 'keepSamples'
+>;
+export type Narrator = Pick<Story, 'act' | 'event'>;
 
 /** A partition's acknowledged records, in the order of their acknowledgements. */
 interface Ledger {
@@ -26,8 +45,8 @@ interface Ledger {
 const maxShownValueLength = 32;
 
 export class ClusterRecorder {
-  readonly #recording: Recording;
-  readonly #story: Story;
+  readonly #recording: FactSink;
+  readonly #story: Narrator;
   /** Empty unless the lesson has several clusters. */
   readonly #cluster: string;
   /** When each state of a partition was first seen, by partition and partition epoch. */
@@ -35,9 +54,17 @@ export class ClusterRecorder {
   readonly #ledgers = new Map<string, Ledger>();
   /** Restarted nodes that have not opened their logs yet. */
   readonly #starting = new Set<number>();
+  readonly #roles = new Map<number, NodeRoles>();
+  readonly #clients: Members['clients'];
   #captions: Readonly<Record<string, string>> | undefined;
 
-  constructor(recording: Recording, story: Story, cluster: string) {
+  constructor(
+    recording: FactSink,
+    story: Narrator,
+    cluster: string,
+    clients: Members['clients'] = ['producer'],
+  ) {
+    this.#clients = clients;
     this.#recording = recording;
     this.#story = story;
     this.#cluster = cluster;
@@ -63,10 +90,28 @@ export class ClusterRecorder {
       this.#recording.add({ kind: 'node', ...origin, node, condition: 'running' });
     for (const state of states) {
       const fact = { ...state, ...origin };
-      if (fact.kind === 'partition') this.#onPartition(fact);
+      if (fact.kind === 'roles') this.#onRoles(node, fact, fact.atMs);
+      else if (fact.kind === 'partition') this.#onPartition(fact);
       else this.#recording.sample(`${this.#cluster} ${fact.partition} ${node}`, fact);
     }
     if (event !== undefined) this.#onEvent(node, event, origin.atMs);
+  }
+
+  /** Records the state of each link from now on. Clients that have no links are left out. */
+  watchNetwork(network: Network, partyOf: (host: Host) => Party | undefined): void {
+    const recorded = new Map<Route, string>();
+    const record = (): void => {
+      for (const route of network.routes) {
+        const [from, to, state] = [partyOf(route.from), partyOf(route.to), linkStateOf(route)];
+        const version = JSON.stringify(state);
+        if (from === undefined || to === undefined || recorded.get(route) === version) continue;
+        recorded.set(route, version);
+        const origin = { atMs: this.#recording.elapsedMs, cluster: this.#cluster };
+        this.#recording.add({ kind: 'link', ...origin, from, to, ...state });
+      }
+    };
+    network.watch(record);
+    record();
   }
 
   /** Records the effect of a fault or a repair, and tells the reader about it. */
@@ -76,12 +121,19 @@ export class ClusterRecorder {
     text: string,
   ): void {
     this.#recording.keepSamples();
-    const atMs = this.#recording.elapsedMs;
     for (const [node, condition] of conditions) {
       if (condition === 'starting') this.#starting.add(node);
-      this.#recording.add({ kind: 'node', atMs, cluster: this.#cluster, node, condition });
+      this.onCondition(node, condition);
     }
     this.#story.act(style, text, this.#cluster);
+  }
+
+  onCondition(node: number, condition: NodeCondition['condition']): void {
+    const atMs = this.#recording.elapsedMs;
+    this.#recording.add({ kind: 'node', atMs, cluster: this.#cluster, node, condition });
+    const roles = this.#roles.get(node);
+    if (roles?.controller === 'active' && ['killed', 'powered off'].includes(condition))
+      this.#onRoles(node, { ...roles, controller: 'standby' }, atMs);
   }
 
   /** Records that the lesson has deleted all of a node's logs. */
@@ -156,9 +208,9 @@ export class ClusterRecorder {
 
   /** The elections that a fault on the leader has caused, with the time that each phase took. */
   failovers(): Failover[] {
-    const conditions = this.#recording
-      .find('node')
-      .filter(({ cluster }) => cluster === this.#cluster);
+    const conditions = this.#recording.facts.filter(
+      (fact) => fact.kind === 'node' && fact.cluster === this.#cluster,
+    );
     return [...this.#firstSeenMs.keys()].flatMap((partition) =>
       this.find('election', partition).flatMap(
         (election) =>
@@ -176,6 +228,22 @@ export class ClusterRecorder {
       (fact) =>
         'partition' in fact && fact.partition === partition && fact.cluster === this.#cluster,
     );
+  }
+
+  #onRoles(node: number, roles: NodeRoles, atMs: number): void {
+    this.#roles.set(node, roles);
+    const all = [...this.#roles].sort(([a], [b]) => a - b);
+    const having = (has: (each: NodeRoles) => boolean) =>
+      all.flatMap(([id, each]) => (has(each) ? [id] : []));
+    this.#recording.add({
+      kind: 'members',
+      atMs,
+      cluster: this.#cluster,
+      brokers: having(({ isBroker }) => isBroker),
+      controllers: having(({ controller }) => controller !== 'none'),
+      activeControllers: having(({ controller }) => controller === 'active'),
+      clients: this.#clients,
+    });
   }
 
   /** Every node reports each state. The earliest report is the closest to the time of the commit. */
@@ -247,4 +315,9 @@ export class ClusterRecorder {
         to: number('logEnd'),
       });
   }
+}
+
+function linkStateOf({ state }: Route): Pick<LinkState, 'condition' | 'delayMs'> {
+  const condition = state.isCut ? 'cut' : state.slowedMsPerByte > 0 ? 'slow' : 'working';
+  return { condition, delayMs: state.delayMs };
 }

@@ -4,7 +4,7 @@ import type { NodeCondition } from '../../../proto/console/lessons.ts';
 import type { ProcessCluster } from '../../testing/process-cluster.ts';
 import type { ClusterRecorder } from './cluster-recorder.ts';
 import type { DiskCommand } from './node-reporter.ts';
-import { formatCount, formatMs, formatNodes } from './sentences.ts';
+import { formatCount, formatMs, formatNodes } from './wording.ts';
 
 type Condition = NodeCondition['condition'];
 

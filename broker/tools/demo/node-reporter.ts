@@ -7,30 +7,12 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { sharedNow } from '../../../client/cli/load/open-loop.ts';
-import type { PartitionState, ReplicaState } from '../../../proto/console/lessons.ts';
-import { partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
-import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { LogFields, Logger } from '../../../proto/runtime/logger.ts';
 import type { RunningNode } from '../../main/node.ts';
 import type { NodeRuntime } from '../../main/node-runtime.ts';
-
-/** A line of the node's log. Only text and numbers are kept of its fields. */
-export interface LoggedEvent {
-  readonly name: string;
-  readonly message: string;
-  readonly fields: Readonly<Record<string, string>>;
-}
-
-type NodeState = Omit<PartitionState, 'atMs' | 'cluster'> | Omit<ReplicaState, 'atMs' | 'cluster'>;
-
-export interface NodeReport {
-  /** In `sharedNow` time. */
-  readonly timeMs: number;
-  /** The states that have changed since the last report. */
-  readonly states: readonly NodeState[];
-  readonly event?: LoggedEvent | undefined;
-}
+import type { NodeReport } from './cluster-recorder.ts';
+import { type LoggedEvent, loggedEvent, NodeStates } from './node-states.ts';
 
 /** The message with which a lesson slows a node's disk, or restores it with 0. */
 export interface DiskCommand {
@@ -41,11 +23,8 @@ export interface DiskCommand {
 const sampleEveryMs = 10;
 
 export class NodeReporter {
-  /** The last reported state of each partition and replica, as JSON. */
-  readonly #reported = new Map<string, string>();
   readonly #subscribed = new WeakSet<object>();
-  #reportedImage: MetadataImage | undefined;
-  #node: RunningNode | undefined;
+  #watched: { readonly node: RunningNode; readonly states: NodeStates } | undefined;
   #flushDelayMs = 0;
 
   /** Returns a runtime whose log is reported, and whose disk the lesson can slow down. */
@@ -60,7 +39,7 @@ export class NodeReporter {
   }
 
   watch(node: RunningNode): void {
-    this.#node = node;
+    this.#watched = { node, states: new NodeStates(node) };
     setInterval(() => this.#report(), sampleEveryMs).unref();
   }
 
@@ -81,10 +60,7 @@ export class NodeReporter {
         logger[level](name, message, fields);
         // When many partitions change at once, most of their events are logged at this level.
         if (level === 'debug' && fields?.['topic'] === undefined) return;
-        const simple = Object.entries(fields ?? {}).flatMap(([key, value]): [string, string][] =>
-          typeof value === 'string' || typeof value === 'number' ? [[key, String(value)]] : [],
-        );
-        this.#report({ name, message, fields: Object.fromEntries(simple) });
+        this.#report(loggedEvent(name, message, fields));
       };
     return withOverrides(logger, {
       debug: at('debug'),
@@ -96,66 +72,18 @@ export class NodeReporter {
 
   #report(event?: LoggedEvent): void {
     const timeMs = sharedNow();
-    const states = [...this.#partitionStates(), ...this.#replicaStates()].filter((state) => {
-      const [key, json] = [`${state.kind} ${state.partition}`, JSON.stringify(state)];
-      const hasChanged = this.#reported.get(key) !== json;
-      this.#reported.set(key, json);
-      return hasChanged;
-    });
+    const states = this.#watched?.states.changes() ?? [];
+    this.#subscribe();
     if (states.length === 0 && event === undefined) return;
     // The callback swallows the error that follows the lesson's exit.
     process.send?.({ timeMs, states, event } satisfies NodeReport, () => undefined);
   }
 
-  /** The newer of the metadata that the node's two roles have. */
-  get #image(): MetadataImage | undefined {
-    const [broker, controller] = [this.#node?.broker?.image, this.#node?.controller?.image];
-    return (broker?.revision ?? -1) > (controller?.revision ?? -1) ? broker : controller;
-  }
-
-  #partitionStates(): NodeState[] {
-    const image = this.#image;
-    if (image === this.#reportedImage) return [];
-    this.#reportedImage = image;
-    const states: NodeState[] = [];
-    image?.topics.forEach((topic) => {
-      if (topic.isInternal) return;
-      topic.partitions.forEach((state) => {
-        const { leader = null, leaderEpoch, partitionEpoch, replicas, isr, elr } = state;
-        states.push({
-          kind: 'partition',
-          partition: `${topic.name}/${state.partition}`,
-          minInsyncReplicas: partitionMinIsr(topic, state),
-          leader,
-          leaderEpoch,
-          partitionEpoch,
-          replicas,
-          isr,
-          elr,
-        });
-      });
-    });
-    return states;
-  }
-
-  *#replicaStates(): Iterable<NodeState> {
-    for (const replica of this.#node?.broker?.replicaManager?.replicas() ?? []) {
-      const topic = this.#image?.topics.get(replica.topicId);
-      if (topic === undefined || topic.isInternal) continue;
-      if (!this.#subscribed.has(replica))
-        replica.addSubscriber({ inFlightBytes: 0, notify: () => this.#report() });
+  #subscribe(): void {
+    for (const replica of this.#watched?.node.broker?.replicaManager?.replicas() ?? []) {
+      if (this.#subscribed.has(replica)) continue;
       this.#subscribed.add(replica);
-      yield {
-        kind: 'replica',
-        partition: `${topic.name}/${replica.partition}`,
-        node: replica.nodeId,
-        leadingEpoch: replica.leadership?.epoch ?? null,
-        isrSize: replica.isrSize,
-        logEnd: replica.logEndOffset,
-        storedEnd: replica.storedOffset,
-        watermark: replica.highWatermark,
-        epochs: replica.log.history.map(({ epoch, startOffset }) => [epoch, startOffset]),
-      };
+      replica.addSubscriber({ inFlightBytes: 0, notify: () => this.#report() });
     }
   }
 }

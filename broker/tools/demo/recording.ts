@@ -1,6 +1,6 @@
 /** Collects the facts of one run of a lesson, from which its replay and its report are drawn. */
 import type { Bars, Fact, FactOf } from '../../../proto/console/lessons.ts';
-import { formatCount } from './sentences.ts';
+import { formatCount } from './wording.ts';
 
 /** Of the samples of one state within this time, only the last is kept. */
 const sampleWindowMs = 40;

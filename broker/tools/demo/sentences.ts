@@ -1,8 +1,10 @@
 /** Turns the events that nodes log into plain sentences. Routine events get none. */
 import type { Candidate, Election, NarrationStyle } from '../../../proto/console/lessons.ts';
-import type { LoggedEvent } from './node-reporter.ts';
+import { explainEvent } from './explanations.ts';
+import type { LoggedEvent } from './node-states.ts';
+import { formatCount, formatMs, formatNodes, formatRecords, parseNodes } from './wording.ts';
 
-export type Sentence = readonly [style: NarrationStyle, text: string];
+export type Sentence = readonly [style: NarrationStyle, text: string, why?: string | undefined];
 
 /** The partition that an event is about, such as `orders/0`. */
 export function partitionOf({
@@ -18,8 +20,21 @@ export function describeEvent(
   event: LoggedEvent,
   reporters: readonly number[] = [],
 ): Sentence | undefined {
+  const sentence = sentenceOf(node, event, reporters);
+  return sentence && [sentence[0], sentence[1], explainEvent(node, event)];
+}
+
+function sentenceOf(
+  node: number,
+  event: LoggedEvent,
+  reporters: readonly number[],
+): Sentence | undefined {
   // Only the controller's events have a subject.
   if (event.fields['subject'] !== undefined) return describeControllerEvent(event, reporters);
+  if (event.name === 'lease-lost')
+    return ['event', `Node ${node} has lost touch with the controller, and its lease ends.`];
+  if (event.name === 'quorum-stepped-down')
+    return ['event', `Node ${node} stops being the active controller.`];
   // A node that logs too many events of one kind adds a summary with that name, but no partition.
   return partitionOf(event) === undefined ? undefined : describeReplicaEvent(node, event);
 }
@@ -82,6 +97,11 @@ function describeControllerEvent(
       return ['loss', `The controller declares node ${node} dead and fences it: ${reason}.`];
     case 'broker-unfenced':
       return ['event', `Node ${node} is back in the cluster.`];
+    case 'broker-registered':
+      if (!(Number(fields['suspects']) > 0)) return undefined;
+      return ['loss', `Node ${node} has restarted, and may have lost records.`];
+    case 'voter-storage-lost':
+      return ['loss', `Node ${node} has lost its copy of the metadata, and can no longer vote.`];
     case 'broker-degraded':
       return ['loss', `The controller marks node ${node} as degraded, because ${reason}.`];
     case 'broker-on-probation':
@@ -182,35 +202,4 @@ function explainLateReports(nodes: readonly number[]): string {
 /** The controller logs its events as `subject: reason`. */
 function reasonOf({ message, fields }: LoggedEvent): string {
   return message.slice(`${fields['subject']}: `.length);
-}
-
-function parseNodes(list = ''): number[] {
-  return list === '' ? [] : list.split(',').map(Number);
-}
-
-/** Such as "node 1" or "nodes 1, 2 and 3". */
-export function formatNodes(nodes: readonly number[]): string {
-  const sorted = nodes.toSorted((a, b) => a - b).map(String);
-  return `${nodes.length === 1 ? 'node' : 'nodes'} ${formatList(sorted)}`;
-}
-
-export function formatList(items: readonly string[]): string {
-  // Intl.ListFormat takes tens of milliseconds to load, which would show in the measurements.
-  return [items.slice(0, -1).join(', '), ...items.slice(-1)].filter(Boolean).join(' and ');
-}
-
-/** Such as "1,234", as in the web console. It avoids Intl for the same reason as `formatList`. */
-export function formatCount(count: number): string {
-  return String(Math.round(count)).replace(/\B(?=(\d{3})+$)/g, ',');
-}
-
-/** Such as "1 record" or "1,234 records". */
-export function formatRecords(count: number): string {
-  return `${formatCount(count)} ${count === 1 ? 'record' : 'records'}`;
-}
-
-/** Such as "0.4 ms", "139 ms" or "2.1 s". */
-export function formatMs(ms: number): string {
-  if (ms >= 1_000) return `${(ms / 1_000).toFixed(1)} s`;
-  return `${ms.toFixed(ms < 9.95 ? 1 : 0)} ms`;
 }

@@ -17,9 +17,8 @@ import {
   withoutSettings,
 } from '../../testing/process-cluster.ts';
 import type { Claims } from './claims.ts';
-import { ClusterRecorder } from './cluster-recorder.ts';
+import { ClusterRecorder, type NodeReport } from './cluster-recorder.ts';
 import { LessonCluster } from './lesson-cluster.ts';
-import type { NodeReport } from './node-reporter.ts';
 import type { Recording } from './recording.ts';
 import type { Story } from './story.ts';
 
@@ -67,6 +66,7 @@ export class Stage implements AsyncDisposable {
   }: Partial<LessonClusterOptions> = {}): Promise<LessonCluster> {
     const recorder = new ClusterRecorder(this.recording, this.story, label);
     const processes = await this.#startProcesses(options, recorder);
+    recorder.watchNetwork(processes.network, (host) => (host === 'client' ? undefined : host));
     const cluster = await LessonCluster.open(processes, recorder, this.recording);
     this.onClose(() => cluster.close());
     this.#clusters.push(cluster);

@@ -14,7 +14,8 @@ import {
   type Verdict,
 } from '../../../proto/console/lessons.ts';
 import type { Recording } from './recording.ts';
-import { formatList, type Sentence } from './sentences.ts';
+import { type Sentence } from './sentences.ts';
+import { formatList } from './wording.ts';
 
 export interface TerminalStyle {
   /** Maximum line length. */
@@ -158,7 +159,7 @@ export class Story {
     this.#heldEvents.clear();
     for (const {
       atMs,
-      sentence: [style, text],
+      sentence: [style, text, why],
       subjects,
     } of events)
       this.#tell({
@@ -166,6 +167,7 @@ export class Story {
         atMs,
         style,
         text,
+        why,
         subject: formatList(subjects.toSorted()) || undefined,
       });
   }

@@ -8,8 +8,8 @@ import { waitForLeader } from '../../../testing/cluster-view.ts';
 import type { SteadyWriter } from '../../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatCount, formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatCount, formatMs } from '../wording.ts';
 
 const levels = ['none', 'leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];
 const topic = 'orders';

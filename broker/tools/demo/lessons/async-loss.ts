@@ -8,8 +8,8 @@ import type { TopicPartition } from '../../../../proto/model/ids.ts';
 import { partitionInfo, until, waitForLeader } from '../../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatNodes } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatNodes } from '../wording.ts';
 
 /** Partition 0 is written at `leader`, and so on. */
 const levels = ['leader', 'semi-sync', 'all'] as const satisfies readonly Acks[];

@@ -11,8 +11,8 @@ import type { SteadyWriter } from '../../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { Probes, verifyReplicas } from '../probes.ts';
-import { formatCount, formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatCount, formatMs } from '../wording.ts';
 
 const controllers = [4, 5, 6];
 /** The value of the first probe. */

@@ -9,14 +9,9 @@ import type { Faults } from '../faults.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { verifyReplicas } from '../probes.ts';
-import {
-  compareCandidates,
-  formatCount,
-  formatList,
-  formatMs,
-  formatRecords,
-} from '../sentences.ts';
+import { compareCandidates } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatCount, formatList, formatMs, formatRecords } from '../wording.ts';
 
 const partition = 'orders/0';
 /** The longest stall once the failure has been detected. */

@@ -8,8 +8,8 @@ import type { Client } from '../../../../client/index.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatMs } from '../wording.ts';
 
 interface Invoice {
   readonly worker: string;

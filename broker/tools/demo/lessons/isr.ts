@@ -9,8 +9,8 @@ import type { SteadyWriter } from '../../../testing/steady-writer.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
 import { type ProbeResult, Probes, verifyReplicas } from '../probes.ts';
-import { formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatMs } from '../wording.ts';
 
 const slowBytesPerSecond = 6_000;
 const load = { everyMs: 10, valueBytes: 500, acks: 'leader' } as const;

@@ -10,8 +10,8 @@ import type { TopicPartition } from '../../../../proto/model/ids.ts';
 import { waitForLeader } from '../../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatCount, formatMs } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatCount, formatMs } from '../wording.ts';
 
 const bytesPerSecond = 500_000;
 const bulkValueBytes = 10_000;

@@ -1,7 +1,7 @@
 /** Restarts every node in turn under load. Controlled shutdown ensures that no send fails. */
 import type { Lesson } from '../lesson.ts';
 import { verifyReplicas } from '../probes.ts';
-import { formatMs } from '../sentences.ts';
+import { formatMs } from '../wording.ts';
 
 export const rollingLesson: Lesson = {
   takeaway:

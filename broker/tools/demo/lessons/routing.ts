@@ -6,7 +6,7 @@ import { type Client, type ReaderOptions, Session } from '../../../../client/ind
 import { waitForLeader } from '../../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import type { LessonCluster } from '../lesson-cluster.ts';
-import { formatList, formatMs } from '../sentences.ts';
+import { formatList, formatMs } from '../wording.ts';
 
 const waitMs = 800;
 

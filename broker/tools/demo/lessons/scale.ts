@@ -5,7 +5,7 @@
 import type { Client } from '../../../../client/index.ts';
 import { waitForLeader } from '../../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
-import { formatCount } from '../sentences.ts';
+import { formatCount } from '../wording.ts';
 
 /** Low enough that this cap, not the machine, is the bottleneck. */
 const bytesPerSecond = 300_000;

@@ -8,8 +8,8 @@ import { until, waitForLeader } from '../../../testing/cluster-view.ts';
 import type { ProcessNode } from '../../../testing/process-node.ts';
 import type { Lesson } from '../lesson.ts';
 import { type ProbeResult, Probes } from '../probes.ts';
-import { formatMs, formatNodes } from '../sentences.ts';
 import type { Stage } from '../stage.ts';
+import { formatMs, formatNodes } from '../wording.ts';
 
 const strict = { topic: 'strict', partition: 0 } as const;
 const fallbackGauge = 'highwater_partitions_semi_sync_degraded';

@@ -7,7 +7,7 @@ import type { Acks } from '../../../../client/index.ts';
 import { partitionInfo, waitForLeader } from '../../../testing/cluster-view.ts';
 import type { Lesson } from '../lesson.ts';
 import { verifyReplicas } from '../probes.ts';
-import { formatMs } from '../sentences.ts';
+import { formatMs } from '../wording.ts';
 
 const flushDelayMs = 400;
 const degradeAfterMs = 3_000;

@@ -58,6 +58,7 @@ describe('narration of events', () => {
     ).toEqual([
       'loss',
       'The ISR shrinks to node 1, because node 3 has fallen behind. Node 3 was 95 records and 1.0 s behind. Node 3 stays eligible to lead.',
+      'The leader had waited for node 3 for 1.0 s, which is more than the lag limit, and asked the controller to remove it. From now on, a write at acks=all and the high watermark wait for node 1.',
     ]);
   });
 
