@@ -9,6 +9,7 @@ const consoleBackend = '^broker/(console/|listeners/http/console-routes)';
 /** The folders of broker/. Each may import only those in later rows. */
 const brokerOrder = [
   ['tools/cli'],
+  ['tools/lab'],
   ['tools/demo', 'tools/bench', 'tools/mirror'],
   ['testing'],
   ['main'],

@@ -53,7 +53,7 @@ export function parseScenario(text: string): Scenario {
     brokers,
     replicas,
     settings: reader.settings(root.get('settings'), 'all') as LabSettings,
-    actions: root.get('actions').list(labLimits.actions).map(timed),
+    actions: root.get('actions').list(0, labLimits.actions).map(timed),
   };
 }
 
@@ -130,7 +130,7 @@ class ScenarioReader {
     const parties: Party[] = [...this.#nodes, 'producer', 'consumer'];
     const from = field.get('from').oneOf(parties);
     const others = parties.filter((party) => party !== from);
-    const to = field.get('to').list(others.length);
+    const to = field.get('to').list(1, others.length);
     const isOneWay = field.get('isOneWay');
     return {
       from,
@@ -162,10 +162,10 @@ class Field {
     return new Field(path, Object.hasOwn(value, name) ? Reflect.get(value, name) : undefined);
   }
 
-  list(maxLength: number): Field[] {
+  list(min: number, max: number): Field[] {
     const value = this.#value;
-    if (!Array.isArray(value) || value.length > maxLength)
-      throw this.#expected(`a list of at most ${maxLength} items`);
+    if (!Array.isArray(value) || value.length < min || value.length > max)
+      throw this.#expected(`a list of ${min} to ${max} items`);
     return value.map((item, index) => new Field(`${this.#path}[${index}]`, item));
   }
 

@@ -171,7 +171,7 @@ export interface Message extends Timed<'message'> {
   readonly to: Party;
   /** `control` is an ISR change, or news of a new ISR or leader. */
   readonly type: 'records' | 'ack' | 'refusal' | 'watermark' | 'control' | 'election' | 'heartbeat';
-  /** A few characters to draw on it, such as the numbers of its records. */
+  /** A few characters to draw on it, such as the names of its records. */
   readonly label: string;
   /** One sentence, with its real numbers. */
   readonly text: string;
@@ -185,7 +185,7 @@ export interface Arrival extends Timed<'arrival'> {
   readonly isDropped: boolean;
 }
 
-/** The counts of the lab's records, which are numbered from 1. */
+/** The counts of the lab's records. */
 export interface Totals extends Timed<'totals'> {
   readonly sent: number;
   readonly acknowledged: number;
