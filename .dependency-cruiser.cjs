@@ -216,8 +216,11 @@ const libraries = [
   forbid(
     'declared-dependencies-only',
     'Shipped code may import only runtime, optional and peer dependencies.',
-    // The web console's libraries are bundled into it.
-    { path: product, pathNot: ['^client/console/', '^proto/codegen/', '^broker/tools/cli/build/'] },
+    // The web console and the lab's worker have their libraries bundled into them.
+    {
+      path: product,
+      pathNot: ['^client/console/', '^proto/codegen/', '^broker/tools/(cli/build|lab/browser)/'],
+    },
     {
       dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'],
       dependencyTypesNot: ['npm-peer'],

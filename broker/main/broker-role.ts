@@ -49,8 +49,6 @@ import {
   type TransactionStats,
 } from '../coordinator/transaction/transaction-coordinators.ts';
 import { registerGrpcServices } from '../listeners/grpc/grpc-listener.ts';
-import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
-import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { LeaderClient, serveForwarded } from '../listeners/peer/forwarding.ts';
 import { createQueueCoordinators, type QueueCoordinators } from '../queue/queue-coordinators.ts';
 import { QueueHolds } from '../queue/queue-holds.ts';
@@ -62,7 +60,6 @@ import { ReplicaManager } from '../replication/replica-manager.ts';
 import { ReplicaRuntime } from '../replication/replica-runtime.ts';
 import { ReplicationStreams, reassignmentPolicy } from '../replication/replication-streams.ts';
 import type { AccessControl } from '../security/access-control.ts';
-import type { ListenerPolicies } from '../security/login/policy.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { TieringManager } from '../tiering/tiering-manager.ts';
@@ -264,8 +261,8 @@ export class BrokerRole {
     return this.#backups?.status;
   }
 
-  /** Builds the broker API and serves it over gRPC and Kafka's protocol. */
-  serve(server: RpcServer, policyOf: ListenerPolicies): BrokerApi {
+  /** Builds the broker API and serves it over gRPC. */
+  serve(server: RpcServer): BrokerApi {
     const { nodeId, runtime, directory, access } = this.#options;
     const { clock, logger, random } = runtime;
     invariant(
@@ -332,22 +329,7 @@ export class BrokerRole {
     calls.listen();
     this.#queueHolds.start(calls);
     registerGrpcServices(server, api, { clusterId: directory.identity.clusterId, nodeId });
-    server.sharePort(this.#createKafkaListener(api, policyOf));
     return api;
-  }
-
-  #createKafkaListener(api: BrokerApi, policyOf: ListenerPolicies): KafkaListener {
-    const { runtime, access } = this.#options;
-    return new KafkaListener({
-      router: createKafkaRouter(api, runtime.fetchSessionBytes),
-      partitionCount: () => api.routing.partitionCount,
-      isBacklogged: (connection) => api.produce.isBacklogged(connection),
-      admission: api.admission,
-      logins: access.logins,
-      policyOf,
-      clock: runtime.clock,
-      logger: runtime.logger,
-    });
   }
 
   #startCoordinators(

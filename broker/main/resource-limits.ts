@@ -5,7 +5,7 @@ import { limits } from '../../proto/model/limits.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { GrpcServerLimits } from '../../proto/rpc/grpc/server.ts';
 import { withSignInRoom } from '../../proto/runtime/node/connection-limits.ts';
-import { defaultHttpLimits, type HttpLimits } from '../listeners/http/http-server.ts';
+import { defaultHttpLimits, type HttpLimits } from '../listeners/http/http-limits.ts';
 import { defaultLogLimits, type LogLimits } from '../storage/log-config.ts';
 
 const KiB = 1024;

@@ -3,9 +3,10 @@
  * node can be killed, paused or shut down, and the machine can lose power or its disk.
  */
 
+import { HighwaterError } from '../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../proto/model/ids.ts';
 import { type NodeConfig, parseNodeConfig } from '../../proto/model/node-settings.ts';
-import type { Logger } from '../../proto/runtime/logger.ts';
+import { type Logger, silentLogger } from '../../proto/runtime/logger.ts';
 import type { FileOperation } from '../../proto/virtual/disk-faults.ts';
 import { MemoryDisk } from '../../proto/virtual/memory-disk.ts';
 import type { CrashMode } from '../../proto/virtual/memory-file.ts';
@@ -13,8 +14,11 @@ import { MemoryKeyValueStorage } from '../../proto/virtual/memory-key-value.ts';
 import type { MemoryRpcNetwork } from '../../proto/virtual/rpc/memory-rpc-network.ts';
 import type { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import type { VirtualClock, VirtualClockOptions } from '../../proto/virtual/virtual-clock.ts';
-import { type RunningNode, startNode } from '../main/node.ts';
+import { type RunningNode, startLifecycle } from '../main/lifecycle.ts';
 import type { NodeRuntime } from '../main/node-runtime.ts';
+import { AccessControl } from '../security/access-control.ts';
+import { AuditLog } from '../security/audit-log.ts';
+import { openAuthenticator } from '../security/authenticator.ts';
 import { hostName, type VirtualWorld } from './virtual-network.ts';
 
 export interface VirtualNodeOptions {
@@ -186,17 +190,27 @@ export class VirtualNode {
       version: 'simulated',
       network: this.#world.network.of(this.id),
       createRpcServer: () => this.#rpc.host(this.host, clock, logger).createServer(),
-      createHttpServer: () => noopHttpServer,
+      createHttpServer: () => refuse('HTTP server'),
       bootId: `boot-${this.id}-${this.boots}`,
       absolutePath: (path) => path,
-      readText: () => '',
+      readText: (path) => refuse(`file ${path}`),
       onReload: () => undefined,
       flushLog: () => undefined,
     };
   }
 
+  /** Leaves out the parts that a browser cannot run: sign-in, HTTP and Kafka's protocol. */
   protected startProcess(config: NodeConfig, runtime: NodeRuntime): Promise<RunningNode> {
-    return startNode(config, runtime, new AbortController().signal);
+    const metrics = () => refuse('metrics');
+    const http = { address: '', serve: () => metrics, metrics, close: () => Promise.resolve() };
+    return startLifecycle(config, runtime, new AbortController().signal, {
+      createAccessControl: ({ image }) =>
+        config.requiresAuthentication
+          ? refuse('authentication')
+          : new AccessControl(openAuthenticator, image, new AuditLog(silentLogger, runtime.clock)),
+      listenHttp: () => Promise.resolve(http),
+      serveKafka: () => undefined,
+    });
   }
 
   async #run(runtime: NodeRuntime, clock: VirtualClock): Promise<void> {
@@ -240,9 +254,6 @@ export class VirtualNode {
   }
 }
 
-/** Virtual nodes serve no HTTP requests. */
-const noopHttpServer = {
-  route: () => undefined,
-  listen: (_host: string, port: number) => Promise.resolve(port),
-  close: () => Promise.resolve(),
-};
+function refuse(feature: string): never {
+  throw new HighwaterError('INVALID_CONFIG', `a virtual node has no ${feature}`);
+}

@@ -24,6 +24,7 @@ import {
   type ReloadableTls,
   secureContextOptions,
 } from '../../../proto/runtime/node/tls.ts';
+import { defaultHttpLimits } from './http-limits.ts';
 import { sendText } from './responses.ts';
 
 export type HttpHandler = (
@@ -39,20 +40,6 @@ export interface HttpServer {
   /** Stops listening and destroys open connections, so it cannot hang. */
   close(): Promise<void>;
 }
-
-export interface HttpLimits {
-  readonly maxConnections: number;
-  /** Maximum connections per remote address. */
-  readonly maxConnectionsPerAddress: number;
-  /** Idle timeout. A client that stops reading a response is dropped on its second expiry. */
-  readonly idleTimeoutMs: number;
-}
-
-export const defaultHttpLimits: HttpLimits = {
-  maxConnections: 512,
-  maxConnectionsPerAddress: 128,
-  idleTimeoutMs: 30_000,
-};
 
 const serverOptions: ServerOptions = {
   headersTimeout: 5_000,

@@ -1,6 +1,6 @@
 /** Zstandard, using Node's zlib on 22.15 and later, and a WebAssembly package otherwise. */
 
-import zlib from 'node:zlib';
+import * as zlib from 'node:zlib';
 import type * as ZstdWasm from '@bokuweb/zstd-wasm';
 import { limits } from '../../model/limits.ts';
 import { type BatchError, batchError } from '../batch-error.ts';

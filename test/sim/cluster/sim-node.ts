@@ -1,5 +1,6 @@
 /** A virtual node as the simulator uses it, with a trace, coverage counters and further faults. */
 
+import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import {
@@ -8,6 +9,7 @@ import {
   type VirtualNodeOptions,
 } from '../../../broker/testing/virtual-node.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import type { FileOperation } from '../../../proto/virtual/disk-faults.ts';
@@ -159,6 +161,12 @@ export class SimNode extends VirtualNode {
     return { ...bounds, ...runtime, objectStore: bucket?.mount(clock) };
   }
 
+  /** Starts the complete node, with Kafka's listener, ACLs and metrics. */
+  protected override startProcess(config: NodeConfig, runtime: NodeRuntime): Promise<RunningNode> {
+    const complete = { ...runtime, createHttpServer: () => noopHttpServer, readText: () => '' };
+    return startNode(config, complete, new AbortController().signal);
+  }
+
   #onNewDisk(): void {
     this.#disks++;
     this.disk.allowsInlineWrite = () => this.id % 2 === 0;
@@ -221,3 +229,10 @@ function jsonReplacer(_key: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
   return value instanceof Error ? value.message : value;
 }
+
+/** Simulated nodes serve no HTTP requests. */
+const noopHttpServer = {
+  route: () => undefined,
+  listen: (_host: string, port: number) => Promise.resolve(port),
+  close: () => Promise.resolve(),
+};

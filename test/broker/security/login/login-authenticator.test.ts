@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { OAuth2Server } from 'oauth2-mock-server';
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { createAccessControl } from '../../../../broker/security/access-control.ts';
+import { createAccessControl } from '../../../../broker/security/access-setup.ts';
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
 import { firstSaslStep } from '../../../../broker/security/login/sasl-mechanisms.ts';
 import { freePorts } from '../../../../broker/testing/free-ports.ts';

@@ -1,0 +1,7 @@
+/** Installs the globals of Node.js that nodes and clients use. It runs before any other module. */
+import { BrowserBuffer } from './buffer.ts';
+import { nextTick, setImmediate } from './event-loop.ts';
+
+Object.assign(globalThis, { Buffer: BrowserBuffer, process: { nextTick }, setImmediate });
+// Older browsers lack this, which only adds the caller's frames to an error's stack.
+if (!Reflect.has(Error, 'captureStackTrace')) Error.captureStackTrace = () => undefined;
