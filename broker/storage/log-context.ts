@@ -132,7 +132,7 @@ export function createBaseContext(options: StorageOptions): BaseContext {
       logger.warn('storage-stalled', 'A disk write or flush is stalled. Check the disk.', { ms });
     },
     onDead: (ms) => {
-      const cause = new DiskHang(`the disk has not responded for ${ms} ms`);
+      const cause = new DiskHang(`the disk has not responded for ${Math.round(ms)} ms`);
       onFatal(new HighwaterError('STORAGE_ERROR', cause.message, { cause }));
     },
   });

@@ -175,6 +175,8 @@ export interface Message extends Timed<'message'> {
   readonly label: string;
   /** One sentence, with its real numbers. */
   readonly text: string;
+  /** The level that a producer asks for. */
+  readonly acks?: string;
   /** When it should arrive. It takes longer if its link is cut or its receiver is frozen. */
   readonly dueMs: number;
 }

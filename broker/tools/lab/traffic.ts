@@ -47,10 +47,10 @@ export class Traffic {
     const atMs = journal.elapsedMs;
     const dueMs = Math.round((atMs + this.#links.delayMs(from, to)) * 1_000) / 1_000;
     const adderOf = (id: number) => (id < 0 ? 'addUntraced' : 'add');
-    const ids = shown.map(({ type, label, text }) => {
-      const id = type === 'heartbeat' ? --this.#lastIds.heartbeat : ++this.#lastIds.other;
-      const content = { type, label, text: `${capitalize(nameOfParty(from))} ${text}` };
-      journal[adderOf(id)]({ kind: 'message', atMs, id, from, to, ...content, dueMs });
+    const ids = shown.map((content) => {
+      const id = content.type === 'heartbeat' ? --this.#lastIds.heartbeat : ++this.#lastIds.other;
+      const text = `${capitalize(nameOfParty(from))} ${content.text}`;
+      journal[adderOf(id)]({ kind: 'message', atMs, id, from, to, ...content, text, dueMs });
       return id;
     });
     return (hasArrived) => {

@@ -3,6 +3,7 @@
  * that was not sent. Bookkeeping, such as credit and handshakes, gives no message.
  */
 import type { Message, Party } from '../../../proto/console/lessons.ts';
+import type { PartitionProposal } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { RaftMessage } from '../../../proto/generated/highwater/peer/v1/raft.ts';
 import {
   FollowerFrame,
@@ -23,7 +24,7 @@ import { formatCount, formatNodes } from '../demo/wording.ts';
 import { formatNames, labelOf, namesIn } from './records.ts';
 
 /** `text` continues a sentence whose subject is the sender. */
-export type Content = Pick<Message, 'type' | 'label' | 'text'>;
+export type Content = Pick<Message, 'type' | 'label' | 'text' | 'acks'>;
 
 export function nameOfParty(party: Party): string {
   return typeof party === 'number' ? `node ${party}` : `the ${party}`;
@@ -143,6 +144,7 @@ function readCall({ to, header }: Frame): Content | undefined {
     case alterPartitions.number: {
       const [proposal] = alterPartitions.request.decode(message).partitions;
       const isr = proposal?.isr.map(({ nodeId }) => nodeId) ?? [];
+      if (isr.length === 0) return describeOtherProposal(to, proposal);
       const text = `asks ${to} to record that the ISR is ${formatNodes(isr)}. A leader may not decide that alone.`;
       return { type: 'control', label: `ISR ${isr.toSorted((a, b) => a - b).join(',')}?`, text };
     }
@@ -155,6 +157,14 @@ function readCall({ to, header }: Frame): Content | undefined {
     default:
       return undefined;
   }
+}
+
+function describeOtherProposal(to: string, proposal: PartitionProposal | undefined): Content {
+  if (proposal?.semiSync !== 'unspecified') {
+    const text = `asks ${to} to record which replicas may hold records at acks=semi-sync, which an election must know.`;
+    return { type: 'control', label: 'semi-sync', text };
+  }
+  return { type: 'control', label: 'hand over', text: `asks ${to} to choose another leader.` };
 }
 
 function readRaft({ to, header, payload }: Frame): Content | undefined {
@@ -215,7 +225,8 @@ export function readClientMessage(
     return readOutcome(to, produceStream.response.decode(bytes).partitions[0]?.outcome);
   if (path === produceStream.path) {
     const { batches, acks } = produceStream.request.decode(bytes);
-    return carrying(batches, (records) => `sends ${records} to ${to}, at acks=${acks}.`);
+    const content = carrying(batches, (records) => `sends ${records} to ${to}, at acks=${acks}.`);
+    return content && { ...content, acks };
   }
   if (path !== fetchService.fetchStream.path || isRequest) return undefined;
   return carrying(
