@@ -45,6 +45,14 @@ export class LabProducer {
     this.#producer = client.producer({ onRetry: ({ error }) => this.#onRetry(error) });
   }
 
+  /** Gets a producer ID and a connection to node 1, which would otherwise delay the first record. */
+  async warmUp({ admin }: Client): Promise<void> {
+    const topic = 'warm-up';
+    await admin.createTopic({ name: topic, assignment: [[1]] });
+    await this.#producer.send({ topic, value: '' });
+    await admin.deleteTopic(topic);
+  }
+
   sendOne(): void {
     const text = `The producer sends record ${recordName(this.#sent)} at acks=${this.acks}.`;
     const why = `The leader appends it to its log, waits ${waitsFor[this.acks]}, and then answers.`;

@@ -2,6 +2,7 @@
 import type { Fact, NarrationStyle } from '../../../proto/console/lessons.ts';
 import type { FactSink, Narrator } from '../demo/cluster-recorder.ts';
 import type { Sentence } from '../demo/sentences.ts';
+import { partitionName } from './records.ts';
 
 export class Journal implements FactSink, Narrator {
   /** The elections and their reports, at which the recorder looks back. */
@@ -40,6 +41,7 @@ export class Journal implements FactSink, Narrator {
   }
 
   add(fact: Fact): void {
+    if ('partition' in fact && fact.partition !== partitionName) return;
     if (!this.hasBegun && ['narration', 'election', 'report'].includes(fact.kind)) return;
     if (fact.kind === 'election' || fact.kind === 'report') this.facts.push(fact);
     this.#unsent.push(fact);

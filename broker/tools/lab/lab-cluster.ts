@@ -100,6 +100,7 @@ export class LabCluster {
     const context = { clock: time.clock, journal, ledger: this.#ledger, recorder: this.#recorder };
     const producer = new LabProducer(context, await run(this.#connect('producer')), settings.acks);
     this.#clients = { operator, producer };
+    await run(producer.warmUp(operator));
     void consume(context, await run(this.#connect('consumer')));
     await time.advance(settleMs);
     this.#recorder.watchNetwork(this.#links.network, (host) => this.#links.partyOf(host));

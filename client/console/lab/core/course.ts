@@ -1,5 +1,6 @@
 /** The lab's course. Every result is worked out from the facts of a run, and none is written down beforehand. */
-import type { Scenario } from '../../../../proto/console/lab.ts';
+import type { LabSettings, Scenario } from '../../../../proto/console/lab.ts';
+import { defaultScenario } from '../../../../proto/console/lab-scenario.ts';
 import type { Fact } from '../../../../proto/console/lessons.ts';
 
 /** A scenario without a version, which is always that of the lab. */
@@ -42,4 +43,14 @@ export interface Challenge {
 export interface Goal {
   readonly text: string;
   readonly isMet: boolean;
+}
+
+/** A script on the default cluster. */
+export function script(
+  actions: Script['actions'],
+  settings: Partial<LabSettings> = {},
+  replicas = 3,
+): Script {
+  const { version: _, ...defaults } = defaultScenario('');
+  return { ...defaults, replicas, settings: { ...defaults.settings, ...settings }, actions };
 }

@@ -95,7 +95,9 @@ describe('a run of the lab', () => {
       expect(player.all('totals').at(-1)?.acknowledged).toBeGreaterThan(0);
       expect(player.all('election').length).toBeGreaterThan(0);
       const texts = [...player.all('narration'), ...player.all('message')];
-      expect(texts.filter((fact) => /undefined|NaN|nodes \./.test(JSON.stringify(fact)))).toEqual([]);
+      expect(texts.filter((fact) => /undefined|NaN|nodes \./.test(JSON.stringify(fact)))).toEqual(
+        [],
+      );
     },
   );
 });

@@ -40,9 +40,23 @@ export function drawActions(
     () => ({ kind: 'configure', settings: settings() }),
   ];
   let atMs = 300;
-  const drawn = Array.from({ length: count }, () => {
+  const stopped = new Set<number>();
+  const drawn = Array.from({ length: count }, (_, index): TimedAction[] => {
     atMs += pick(0, 0.5, 7, 300, 1_500);
-    return { ...pick(...draws)(), atMs };
+    const action = pick(...draws)();
+    if (['crash', 'cut-power', 'wipe'].includes(action.kind) && 'node' in action)
+      stopped.add(action.node);
+    if (index % 25 < 24) return [{ ...action, atMs }];
+    // Without repairs, most of a run would find the cluster down.
+    const repairs: Action[] = [
+      { kind: 'heal-all' },
+      ...[...brokers, ...controllers].flatMap((node): Action[] => [
+        { kind: stopped.delete(node) ? 'restart' : 'resume', node },
+        { kind: 'slow-disk', node, flushMs: 0 },
+      ]),
+    ];
+    atMs += 3_000;
+    return [action, ...repairs].map((each) => ({ ...each, atMs: atMs - 3_000 }));
   });
-  return [{ kind: 'stream', perSecond: 5, atMs: 0 }, ...drawn];
+  return [{ kind: 'stream', perSecond: 5, atMs: 0 }, ...drawn.flat()];
 }
