@@ -121,7 +121,12 @@ class ScenarioReader {
         return { kind, ...this.#links(field), delayMs: wait('delayMs') };
       case 'configure':
         return { kind, settings: this.settings(field.get('settings'), 'any') };
-      default:
+      case 'crash':
+      case 'cut-power':
+      case 'freeze':
+      case 'resume':
+      case 'restart':
+      case 'wipe':
         return { kind, node: node() };
     }
   }

@@ -1,6 +1,12 @@
 /** The nodes, network and clients of one run of the lab, and what each of the user's actions does to them. */
 import { type Client, openClient } from '../../../client/client.ts';
-import type { Action, LabSettings, Links, Scenario } from '../../../proto/console/lab.ts';
+import type {
+  Action,
+  LabSettings,
+  Links,
+  NodeAction,
+  Scenario,
+} from '../../../proto/console/lab.ts';
 import { nodesOf } from '../../../proto/console/lab-scenario.ts';
 import type { Fact } from '../../../proto/console/lessons.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -143,13 +149,20 @@ export class LabCluster {
         return this.#configure(action.settings);
       case 'force-election':
         return this.#forceElection();
-      default: {
-        const { kind, node } = action;
-        const losesStorage = kind === 'wipe' || (kind === 'cut-power' && this.#hasSkippedFlushes);
-        if (this.#machines[node - 1]?.act(kind) && losesStorage && node <= this.#scenario.brokers)
-          this.#ledger.onStorageLost(node);
-      }
+      case 'crash':
+      case 'cut-power':
+      case 'freeze':
+      case 'resume':
+      case 'restart':
+      case 'wipe':
+        return this.#actOnNode(action.kind, action.node);
     }
+  }
+
+  #actOnNode(action: NodeAction, node: number): void {
+    const losesStorage = action === 'wipe' || (action === 'cut-power' && this.#hasSkippedFlushes);
+    if (this.#machines[node - 1]?.act(action) && losesStorage && node <= this.#scenario.brokers)
+      this.#ledger.onStorageLost(node);
   }
 
   #configure(settings: Partial<LabSettings>): void {

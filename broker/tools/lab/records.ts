@@ -18,7 +18,7 @@ export function namesIn(batches: readonly Uint8Array[]): string[] {
   const names: string[] = [];
   for (const header of batchHeaders(bytes)) {
     const cursor = openBatch(bytes, header);
-    while (cursor instanceof RecordCursor && cursor.next()) names.push(String(cursor.value()));
+    if (cursor instanceof RecordCursor) while (cursor.next()) names.push(String(cursor.value()));
   }
   return names;
 }

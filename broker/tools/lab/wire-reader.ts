@@ -89,7 +89,9 @@ export class PeerReader {
         return readDecision(frame.payload, (decision) => `tells ${frame.to} ${decision}.`);
       case 'raft':
         return readRaft(frame);
-      default:
+      case 'forward':
+      case 'node':
+      case 'telemetry':
         return undefined;
     }
   }
@@ -169,27 +171,23 @@ function describeOtherProposal(to: string, proposal: PartitionProposal | undefin
 
 function readRaft({ to, header, payload }: Frame): Content | undefined {
   const { body, term } = RaftMessage.decode(header);
-  switch (body?.kind) {
-    case 'preVoteRequest':
-      return { type: 'election', label: 'vote?', text: `asks whether ${to} would vote for it.` };
-    case 'voteRequest':
-      return { type: 'election', label: 'vote?', text: `asks ${to} for its vote in term ${term}.` };
-    case 'preVoteResponse':
-    case 'voteResponse':
-      return body.value.isGranted
-        ? { type: 'election', label: 'yes', text: `supports ${to} as the active controller.` }
-        : { type: 'election', label: 'no', text: `does not support ${to} as the controller.` };
-    case 'appendRequest':
-      return (
-        readDecision(
-          payload,
-          (decision) =>
-            `asks ${to} to store its decision ${decision}. It counts once a majority of the controllers has it.`,
-        ) ?? { type: 'heartbeat', label: '', text: `tells ${to} that it is still in charge.` }
-      );
-    default:
-      return undefined;
-  }
+  if (body?.kind === 'preVoteRequest')
+    return { type: 'election', label: 'vote?', text: `asks whether ${to} would vote for it.` };
+  if (body?.kind === 'voteRequest')
+    return { type: 'election', label: 'vote?', text: `asks ${to} for its vote in term ${term}.` };
+  if (body?.kind === 'preVoteResponse' || body?.kind === 'voteResponse')
+    return body.value.isGranted
+      ? { type: 'election', label: 'yes', text: `supports ${to} as the active controller.` }
+      : { type: 'election', label: 'no', text: `does not support ${to} as the controller.` };
+  if (body?.kind !== 'appendRequest') return undefined;
+  const decision = readDecision(
+    payload,
+    (text) =>
+      `asks ${to} to store its decision ${text}. It counts once a majority of the controllers has it.`,
+  );
+  return (
+    decision ?? { type: 'heartbeat', label: '', text: `tells ${to} that it is still in charge.` }
+  );
 }
 
 /** Finds the last change to the partition among some metadata records. */

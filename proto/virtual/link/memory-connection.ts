@@ -171,7 +171,7 @@ interface Route {
 export class MemoryPipe {
   readonly #clock: Clock;
   readonly #route: Route;
-  #items: { readonly item: PipeItem; dueAt: number; hasBandwidth?: boolean }[] = [];
+  readonly #items: { readonly item: PipeItem; dueAt: number; hasBandwidth?: boolean }[] = [];
   #timer: Timer | undefined;
 
   constructor(clock: Clock, route: Route) {

@@ -17,12 +17,15 @@ const shrinkTheIsr: Challenge = {
     const states = run.all('partition').filter(({ leaderEpoch }) => leaderEpoch === 1);
     const requests = run
       .all('message')
-      .filter(({ from, label }) => from === 1 && /^ISR/.test(label));
+      .filter(({ from, label }) => from === 1 && label.startsWith('ISR'));
     // Only the leader removes a follower for lagging. A fenced one is removed without its request.
     const shrunk = states.find(
       ({ isr, atMs }) =>
         isr.length < 3 &&
-        requests.some((asked) => asked.atMs < atMs && asked.label === `ISR ${isr.toSorted()}?`),
+        requests.some(
+          (asked) =>
+            asked.atMs < atMs && asked.label === `ISR ${isr.toSorted((a, b) => a - b).join(',')}?`,
+        ),
     );
     const isBack = states.some(
       ({ isr, atMs }) => isr.length === 3 && atMs > (shrunk?.atMs ?? Infinity),

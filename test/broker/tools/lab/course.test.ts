@@ -68,11 +68,12 @@ describe("the lab's course", { tags: 'slow' }, () => {
     expect(player.all('narration').at(-1)?.atMs).toBeLessThan(chapter.endMs - 100);
   });
 
-  it.each(challenges)('judges "$title" by what happened', async ({ name, script, judge }) => {
+  it.each(challenges)('judges "$title" by what happened', async (challenge) => {
+    const { name, script } = challenge;
     const [solution = [], miss = [], metByMiss] = attempts[name] ?? [];
     const goalsOf = async (actions: TimedAction[]) => {
       const player = await play({ ...script, actions }, (actions.at(-1)?.atMs ?? 0) + 3_000);
-      return judge(player.facts).map(({ isMet }) => isMet);
+      return challenge.judge(player.facts).map(({ isMet }) => isMet);
     };
     expect(await goalsOf(solution)).toEqual(metByMiss?.map(() => true));
     expect(await goalsOf(miss)).toEqual(metByMiss);

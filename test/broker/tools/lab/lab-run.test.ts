@@ -28,11 +28,11 @@ describe('a run of the lab', () => {
       '1 watermark 3',
     ]);
     expect(messages[1]?.text).toBe('Node 1 copies record A to node 2, at offset 0.');
-    for (const { id, dueMs } of messages)
-      expect(player.all('arrival').find((arrival) => arrival.id === id)).toMatchObject({
-        atMs: expect.closeTo(dueMs, 2),
-        isDropped: false,
-      });
+    for (const { id, dueMs } of messages) {
+      const arrival = player.all('arrival').find((each) => each.id === id);
+      expect(arrival?.isDropped).toBe(false);
+      expect(arrival?.atMs).toBeCloseTo(dueMs, 2);
+    }
     expect(player.all('totals').at(-1)).toMatchObject({ acknowledged: 1, read: 1, lost: 0 });
   });
 
