@@ -161,6 +161,7 @@ export interface LinkState extends Timed<'link'> {
   readonly from: Party;
   readonly to: Party;
   readonly condition: 'working' | 'slow' | 'cut';
+  /** On top of the network's own delay. */
   readonly delayMs: number;
 }
 
@@ -177,8 +178,16 @@ export interface Message extends Timed<'message'> {
   readonly text: string;
   /** The level that a producer asks for. */
   readonly acks?: string;
+  /** The records that it carries. Their leader epoch is -1 until a leader has appended them. */
+  readonly records?: readonly NamedRecord[];
   /** When it should arrive. It takes longer if its link is cut or its receiver is frozen. */
   readonly dueMs: number;
+}
+
+export interface NamedRecord {
+  readonly name: string;
+  readonly offset: number;
+  readonly leaderEpoch: number;
 }
 
 /** A message has reached its receiver, or never will. */

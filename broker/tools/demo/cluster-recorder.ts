@@ -98,11 +98,16 @@ export class ClusterRecorder {
   }
 
   /** Records the state of each link from now on. Clients that have no links are left out. */
-  watchNetwork(network: Network, partyOf: (host: Host) => Party | undefined): void {
+  watchNetwork(
+    network: Network,
+    partyOf: (host: Host) => Party | undefined,
+    addedDelayMsOf: (route: Route) => number = () => 0,
+  ): void {
     const recorded = new Map<Route, string>();
     const record = (): void => {
       for (const route of network.routes) {
-        const [from, to, state] = [partyOf(route.from), partyOf(route.to), linkStateOf(route)];
+        const [from, to] = [partyOf(route.from), partyOf(route.to)];
+        const state = linkStateOf(route, addedDelayMsOf(route));
         const version = JSON.stringify(state);
         if (from === undefined || to === undefined || recorded.get(route) === version) continue;
         recorded.set(route, version);
@@ -317,7 +322,7 @@ export class ClusterRecorder {
   }
 }
 
-function linkStateOf({ state }: Route): Pick<LinkState, 'condition' | 'delayMs'> {
-  const condition = state.isCut ? 'cut' : state.slowedMsPerByte > 0 ? 'slow' : 'working';
-  return { condition, delayMs: state.delayMs };
+function linkStateOf({ state }: Route, delayMs: number): Pick<LinkState, 'condition' | 'delayMs'> {
+  const isSlow = state.slowedMsPerByte > 0 || delayMs > 0;
+  return { condition: state.isCut ? 'cut' : isSlow ? 'slow' : 'working', delayMs };
 }

@@ -109,7 +109,11 @@ export class LabCluster {
     await run(producer.warmUp(operator));
     void consume(context, await run(this.#connect('consumer')));
     await time.advance(settleMs);
-    this.#recorder.watchNetwork(this.#links.network, (host) => this.#links.partyOf(host));
+    this.#recorder.watchNetwork(
+      this.#links.network,
+      (host) => this.#links.partyOf(host),
+      (route) => this.#links.addedDelayMs(route),
+    );
     journal.begin();
     const text = 'The cluster is ready. Node 1 leads the partition, which is empty.';
     journal.tell(['chapter', text]);

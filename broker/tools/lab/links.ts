@@ -49,6 +49,11 @@ export class LabLinks {
     return baseDelay.latencyMs + this.#route(from, to).state.delayMs;
   }
 
+  /** The delay that the user has added to that of the preset. */
+  addedDelayMs(route: Route): number {
+    return this.#faults.get(route)?.delayMs ?? 0;
+  }
+
   isCut(from: Party, to: Party): boolean {
     return this.#route(from, to).state.isCut;
   }

@@ -1,4 +1,5 @@
 /** Names the lab's records. They are letters, so that nobody takes a record's name for its offset. */
+import type { NamedRecord } from '../../../proto/console/lessons.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
@@ -13,14 +14,17 @@ export function recordName(index: number): string {
   return index < 26 ? letter : recordName(Math.floor(index / 26) - 1) + letter;
 }
 
-export function namesIn(batches: readonly Uint8Array[]): string[] {
+export function recordsIn(batches: readonly Uint8Array[]): NamedRecord[] {
   const bytes = Buffer.concat(batches);
-  const names: string[] = [];
+  const records: NamedRecord[] = [];
   for (const header of batchHeaders(bytes)) {
     const cursor = openBatch(bytes, header);
-    if (cursor instanceof RecordCursor) while (cursor.next()) names.push(String(cursor.value()));
+    if (!(cursor instanceof RecordCursor)) continue;
+    const { baseOffset, leaderEpoch } = header;
+    for (let offset = Number(baseOffset); cursor.next(); offset++)
+      records.push({ name: String(cursor.value()), offset, leaderEpoch });
   }
-  return names;
+  return records;
 }
 
 /** Such as "A" or "A–F". */

@@ -21,10 +21,10 @@ import { decodeEnvelope, envelopeKind } from '../../../proto/link/request-envelo
 import { eachRecord } from '../../../proto/metadata/records.ts';
 import type { LinkStreamKind } from '../../../proto/runtime/link.ts';
 import { formatCount, formatNodes } from '../demo/wording.ts';
-import { formatNames, labelOf, namesIn } from './records.ts';
+import { formatNames, labelOf, recordsIn } from './records.ts';
 
 /** `text` continues a sentence whose subject is the sender. */
-export type Content = Pick<Message, 'type' | 'label' | 'text' | 'acks'>;
+export type Content = Pick<Message, 'type' | 'label' | 'text' | 'acks' | 'records'>;
 
 export function nameOfParty(party: Party): string {
   return typeof party === 'number' ? `node ${party}` : `the ${party}`;
@@ -119,11 +119,11 @@ function readFollower({ to, header }: Frame): Content | undefined {
 function readLeader({ to, header, payload }: Frame): Content | undefined {
   const { opened, batches, watermarks } = LeaderFrame.decode(header);
   const [first, result, update] = [batches[0], opened.at(-1)?.result, watermarks.at(-1)];
-  if (first !== undefined) {
-    const names = namesIn([payload]);
-    const text = `copies ${formatNames(names)} to ${to}, at offset ${formatCount(first.baseOffset)}.`;
-    return { type: 'records', label: labelOf(names), text };
-  }
+  if (first !== undefined)
+    return carrying(
+      [payload],
+      (records) => `copies ${records} to ${to}, at offset ${formatCount(first.baseOffset)}.`,
+    );
   if (result?.kind === 'diverging') {
     const text = `tells ${to} that their logs differ from offset ${formatCount(result.value.endOffset)} on.`;
     return { type: 'refusal', label: 'truncate', text };
@@ -237,9 +237,10 @@ function carrying(
   batches: readonly Uint8Array[],
   word: (records: string) => string,
 ): Content | undefined {
-  const names = namesIn(batches);
+  const records = recordsIn(batches);
+  const names = records.map(({ name }) => name);
   if (names.length === 0) return undefined;
-  return { type: 'records', label: labelOf(names), text: word(formatNames(names)) };
+  return { type: 'records', label: labelOf(names), text: word(formatNames(names)), records };
 }
 
 function readOutcome(to: string, outcome: PartitionOutcome['outcome']): Content | undefined {
