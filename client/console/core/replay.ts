@@ -1,6 +1,6 @@
 /**
- * Reconstructs any moment of a lesson from its recorded facts. Nothing is interpolated: a moment
- * shows the latest fact about each thing.
+ * Reconstructs any moment of a lesson or of the lab from its recorded facts. Nothing is interpolated:
+ * a moment shows the latest fact about each thing.
  */
 import type {
   AcknowledgedRecord,
@@ -8,13 +8,18 @@ import type {
   Election,
   Fact,
   FactOf,
+  LinkState,
+  Members,
   Narration,
   NodeCondition,
   PartitionState,
+  Party,
   ReplicaState,
   Truncation,
 } from '../../../proto/console/lessons.ts';
+import { countUntil, latestAt } from './moments.ts';
 import type { OffsetScale } from './offset-scale.ts';
+import { Traffic } from './traffic.ts';
 
 /** One partition at one moment. */
 export interface PartitionScene {
@@ -23,7 +28,7 @@ export interface PartitionScene {
   readonly caption: string;
   readonly state: PartitionState;
   readonly replicas: readonly ReplicaScene[];
-  readonly acknowledged: FactOf<'acknowledgements'> | undefined;
+  readonly acknowledged: Pick<FactOf<'acknowledgements'>, 'count' | 'ranges'> | undefined;
   /** The records that the audit will find missing, once a later leader has been elected without them. */
   readonly lost: readonly AcknowledgedRecord[];
   /** The election in progress, or the one that ended in this chapter. */
@@ -32,6 +37,8 @@ export interface PartitionScene {
     | undefined;
   /** Where the log ends at its longest, over the whole recording. */
   readonly maxLogEnd: number;
+  /** Set in the lab, whose records have names. */
+  readonly recordName?: (leaderEpoch: number, offset: number) => string | undefined;
 }
 
 export interface ShownCandidate extends Candidate {
@@ -48,116 +55,185 @@ export interface ReplicaScene {
   readonly truncation: Truncation | undefined;
 }
 
+/** The parties of one cluster at one moment. */
+export interface NetworkScene {
+  readonly members: Members;
+  /** Only the nodes that something has been done to. */
+  readonly conditions: ReadonlyMap<Party, NodeCondition['condition']>;
+  /** Only the directions that are cut or slow. */
+  readonly links: readonly LinkState[];
+}
+
 export class Replay {
   /** The narration in time order. No two steps have the same time, so a time identifies a step. */
-  readonly steps: readonly Narration[];
+  readonly steps: Narration[] = [];
+  readonly traffic = new Traffic();
   /** When the first chapter begins. What comes before is the cluster starting. */
-  readonly startMs: number;
-  readonly endMs: number;
+  startMs = Infinity;
+  endMs = 0;
   readonly #byKind = new Map<Fact['kind'], Fact[]>();
+  /** For each kind of fact, the history of each thing that such facts are about. */
+  readonly #histories = new Map<Fact['kind'], Map<string, Fact[]>>();
+  readonly #maxLogEnds = new Map<string, number>();
 
-  constructor(facts: readonly Fact[]) {
-    const sorted = facts.toSorted((a, b) => a.atMs - b.atMs);
-    const partitionEpochs = new Map<string, number>();
-    for (const fact of sorted) {
-      if (fact.kind === 'partition') {
-        // A node that lags behind reports states that others have already superseded.
-        if (fact.partitionEpoch <= (partitionEpochs.get(nameOf(fact)) ?? -1)) continue;
-        partitionEpochs.set(nameOf(fact), fact.partitionEpoch);
-      }
-      const known = this.#byKind.get(fact.kind);
-      if (known === undefined) this.#byKind.set(fact.kind, [fact]);
-      else known.push(fact);
-    }
-    const narration = this.all('narration');
-    this.startMs = narration.find(({ style }) => style === 'chapter')?.atMs ?? Infinity;
-    let lastMs = -Infinity;
-    this.steps = narration
-      .filter(({ atMs }) => atMs >= this.startMs)
-      .map((step) => ({ ...step, atMs: (lastMs = Math.max(step.atMs, lastMs + 0.001)) }));
-    this.endMs = Math.max(lastMs, sorted.at(-1)?.atMs ?? 0);
+  constructor(facts: readonly Fact[] = []) {
+    this.add(facts);
   }
 
-  /** The facts of one kind, in time order. */
+  /** Takes facts in any order, as long as none is earlier than those of a previous call. */
+  add(facts: readonly Fact[]): void {
+    const sorted = facts.toSorted((a, b) => a.atMs - b.atMs);
+    const chapter = sorted.find((fact) => fact.kind === 'narration' && fact.style === 'chapter');
+    this.startMs = Math.min(this.startMs, chapter?.atMs ?? Infinity);
+    for (const fact of sorted) {
+      this.endMs = Math.max(this.endMs, fact.atMs);
+      if (fact.kind === 'message' || fact.kind === 'arrival') this.traffic.add(fact);
+      else if (!this.#isSuperseded(fact)) this.#keep(fact);
+    }
+  }
+
+  /** The facts of one kind, in time order. Messages are in `traffic` instead. */
   all<Kind extends Fact['kind']>(kind: Kind): readonly FactOf<Kind>[] {
     return (this.#byKind.get(kind) ?? []) as FactOf<Kind>[];
   }
 
   /** The index of the last step at or before this time, or -1. */
   stepAt(atMs: number): number {
-    return this.steps.findLastIndex((step) => step.atMs <= atMs);
+    return countUntil(this.steps, atMs) - 1;
   }
 
-  /** The partitions that matter at this time. */
-  sceneAt(atMs: number): PartitionScene[] {
-    const captions = this.all('focus').findLast((focus) => focus.atMs <= atMs)?.captions;
-    const states = new Map<string, PartitionState>();
-    for (const state of this.all('partition'))
-      if (state.atMs <= atMs && (captions === undefined || state.partition in captions))
-        states.set(nameOf(state), state);
-    return [...states.values()]
+  /**
+   * The partitions that matter at this time. Truncations and elections are shown if they happened
+   * since `sinceMs`, which by default is the start of the chapter.
+   */
+  sceneAt(atMs: number, sinceMs = this.#chapterMs(atMs)): PartitionScene[] {
+    const captions = latestAt(this.all('focus'), atMs)?.captions;
+    return this.#latestOfEach('partition', atMs)
+      .filter((state) => captions === undefined || state.partition in captions)
       .sort(byName)
-      .map((state) => this.#partitionAt(state, captions?.[state.partition] ?? '', atMs));
+      .map((state) => ({
+        ...this.#partitionAt(state, atMs, sinceMs),
+        caption: captions?.[state.partition] ?? '',
+      }));
   }
 
-  #partitionAt(state: PartitionState, caption: string, atMs: number): PartitionScene {
-    const name = nameOf(state);
-    const chapterMs =
-      this.steps.findLast((step) => step.style === 'chapter' && step.atMs <= atMs)?.atMs ?? 0;
-    const isOwn = ({ cluster, partition }: Named): boolean =>
-      partition === state.partition && cluster === state.cluster;
-    const isKnown = (fact: Named & { readonly atMs: number }): boolean =>
-      fact.atMs <= atMs && isOwn(fact);
+  /** One scene for each cluster whose members were recorded. */
+  networksAt(atMs: number): NetworkScene[] {
+    return this.#latestOfEach('members', atMs).map((members) => {
+      const isOwn = ({ cluster }: Pick<Named, 'cluster'>): boolean => cluster === members.cluster;
+      const nodes = this.#latestOfEach('node', atMs).filter(isOwn);
+      const links = this.#latestOfEach('link', atMs).filter(isOwn);
+      return {
+        members,
+        conditions: new Map(nodes.map(({ node, condition }) => [node, condition])),
+        links: links.filter(({ condition }) => condition !== 'working'),
+      };
+    });
+  }
+
+  /** A node that lags behind reports states of a partition that others have already superseded. */
+  #isSuperseded(fact: Fact): boolean {
+    if (fact.kind !== 'partition') return false;
+    return fact.partitionEpoch <= (this.#history('partition', fact).at(-1)?.partitionEpoch ?? -1);
+  }
+
+  #keep(fact: Fact): void {
+    append(this.#byKind, fact.kind, fact);
+    if ('cluster' in fact) {
+      const histories = this.#histories.get(fact.kind) ?? new Map<string, Fact[]>();
+      this.#histories.set(fact.kind, histories);
+      append(histories, subjectKey(fact as Subject), fact);
+    }
+    if (fact.kind === 'replica') {
+      const name = nameOf(fact);
+      this.#maxLogEnds.set(name, Math.max(fact.logEnd, this.#maxLogEnds.get(name) ?? 0));
+    }
+    if (fact.kind === 'narration' && fact.atMs >= this.startMs) {
+      const atMs = Math.max(fact.atMs, (this.steps.at(-1)?.atMs ?? -Infinity) + 0.001);
+      this.steps.push({ ...fact, atMs });
+      this.endMs = Math.max(this.endMs, atMs);
+    }
+  }
+
+  #history<Kind extends Fact['kind']>(kind: Kind, subject: Subject): readonly FactOf<Kind>[] {
+    return (this.#histories.get(kind)?.get(subjectKey(subject)) ?? []) as FactOf<Kind>[];
+  }
+
+  #latestOfEach<Kind extends Fact['kind']>(kind: Kind, atMs: number): FactOf<Kind>[] {
+    const histories = [...(this.#histories.get(kind)?.values() ?? [])];
+    return histories.flatMap((history) => latestAt(history, atMs) ?? []) as FactOf<Kind>[];
+  }
+
+  #chapterMs(atMs: number): number {
+    return this.steps.findLast((step) => step.style === 'chapter' && step.atMs <= atMs)?.atMs ?? 0;
+  }
+
+  #partitionAt(
+    state: PartitionState,
+    atMs: number,
+    sinceMs: number,
+  ): Omit<PartitionScene, 'caption'> {
+    const { cluster, partition } = state;
     const replicas = state.replicas
       .toSorted((a, b) => a - b)
-      .map((node) => ({
-        node,
-        condition:
-          this.all('node').findLast(
-            (fact) => fact.node === node && fact.cluster === state.cluster && fact.atMs <= atMs,
-          )?.condition ?? 'running',
-        log: this.all('replica').findLast((fact) => fact.node === node && isKnown(fact)),
-        truncation: this.all('truncation').findLast(
-          (fact) => fact.node === node && fact.atMs >= chapterMs && isKnown(fact),
-        ),
-      }));
-    const result = this.all('election').findLast(isKnown);
-    const reports = this.all('report').filter(
-      (fact) => fact.leaderEpoch === state.leaderEpoch && isKnown(fact),
-    );
-    const candidates = [
-      ...new Map(reports.map((report) => [report.node, { ...report, isSuspect: false }])).values(),
-    ];
-    const isDecided = result?.leaderEpoch === state.leaderEpoch && result.atMs >= chapterMs;
-    const election = isDecided
-      ? // An operator's election lists no reports of its own.
-        {
-          result,
-          candidates:
-            result.candidates.length > 0
-              ? withLateReports(result.candidates, candidates)
-              : candidates.filter((report) => report.atMs <= result.atMs),
-        }
-      : state.leader === null
-        ? { candidates }
-        : undefined;
+      .map((node) => {
+        const replica = { cluster, partition, node };
+        const truncation = latestAt(this.#history('truncation', replica), atMs);
+        return {
+          node,
+          condition:
+            latestAt(this.#history('node', { cluster, node }), atMs)?.condition ?? 'running',
+          log: latestAt(this.#history('replica', replica), atMs),
+          truncation: truncation && truncation.atMs >= sinceMs ? truncation : undefined,
+        };
+      });
+    const result = latestAt(this.#history('election', state), atMs);
     const isDoomed = (record: AcknowledgedRecord): boolean =>
       result !== undefined && record.atMs <= atMs && (record.leaderEpoch ?? 0) < result.leaderEpoch;
-    const audit = this.all('audit').find(isOwn);
+    const audits = this.#history('audit', state);
     return {
-      name,
-      caption,
+      name: nameOf(state),
       state,
       replicas,
-      election,
-      acknowledged: this.all('acknowledgements').findLast(isKnown),
-      lost: audit?.lost.filter((record) => audit.atMs <= atMs || isDoomed(record)) ?? [],
-      maxLogEnd: this.all('replica').reduce(
-        (max, fact) => (isOwn(fact) ? Math.max(max, fact.logEnd) : max),
-        0,
-      ),
+      election: this.#electionAt(state, result, atMs, sinceMs),
+      acknowledged: latestAt(this.#history('acknowledgements', state), atMs),
+      lost: latestAt(audits, atMs)?.lost ?? audits[0]?.lost.filter(isDoomed) ?? [],
+      maxLogEnd: this.#maxLogEnds.get(nameOf(state)) ?? 0,
     };
   }
+
+  #electionAt(
+    state: PartitionState,
+    result: Election | undefined,
+    atMs: number,
+    sinceMs: number,
+  ): PartitionScene['election'] {
+    const candidates = this.#latestOfEach('report', atMs)
+      .filter((fact) => fact.leaderEpoch === state.leaderEpoch && nameOf(fact) === nameOf(state))
+      .sort((a, b) => a.atMs - b.atMs)
+      .map((report) => ({ ...report, isSuspect: false }));
+    if (result?.leaderEpoch !== state.leaderEpoch || result.atMs < sinceMs)
+      return state.leader === null ? { candidates } : undefined;
+    // An operator's election lists no reports of its own.
+    return result.candidates.length > 0
+      ? { result, candidates: withLateReports(result.candidates, candidates) }
+      : { result, candidates: candidates.filter((report) => report.atMs <= result.atMs) };
+  }
+}
+
+/** A cluster, or one of its partitions, nodes, replicas or links. */
+type Subject = Pick<Named, 'cluster'> &
+  Partial<Named & Pick<NodeCondition, 'node'> & Pick<LinkState, 'from' | 'to'>>;
+
+function subjectKey({ cluster, partition, node, from, to }: Subject): string {
+  // A truncation has `from` and `to` too, but they are offsets.
+  return [cluster, partition, node ?? `${from}>${to}`].join('|');
+}
+
+function append<Key>(lists: Map<Key, Fact[]>, key: Key, fact: Fact): void {
+  const list = lists.get(key);
+  if (list === undefined) lists.set(key, [fact]);
+  else list.push(fact);
 }
 
 function withLateReports(

@@ -2,6 +2,7 @@
  * Draws one moment of a partition: each replica's log coloured by leader epoch, what the producer
  * has been told, and the election if there is one.
  */
+import type { ReplicaState } from '../../../proto/console/lessons.ts';
 import { type Column, DataTable } from '../components/data-table.tsx';
 import { type Parent, Pill } from '../components/layout.tsx';
 import { spanStyle } from '../components/replica-bars.tsx';
@@ -25,6 +26,7 @@ interface Props {
 const epochColors = 4;
 /** With up to this many offsets on the scale, the records are drawn one by one. */
 const maxCells = 40;
+const maxNamedCells = 20;
 
 export function PartitionPicture({
   scene,
@@ -76,12 +78,23 @@ function formatIsr(isr: readonly number[]): string {
   return `${isr.length === 1 ? 'node' : 'nodes'} ${isr.toSorted((a, b) => a - b).join(', ')}`;
 }
 
+export function isSilentWhen(condition: ReplicaScene['condition']): boolean {
+  return ['killed', 'powered off', 'stopped', 'frozen', 'starting'].includes(condition);
+}
+
+/** A replica's role as the controllers see it, and whether it wrongly believes that it leads. */
+export function standingOf({ state }: PartitionScene, { node, condition, log }: ReplicaScene) {
+  const role = replicaRole({ row: state }, node);
+  const isSilent = isSilentWhen(condition);
+  const isDeposed = !isSilent && role !== 'leader' && typeof log?.leadingEpoch === 'number';
+  return { role, isSilent, isDeposed };
+}
+
 function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: ReplicaScene }) {
   const { node, condition, log, truncation } = replica;
-  const role = replicaRole({ row: scene.state }, node);
-  const isSilent = ['killed', 'stopped', 'frozen', 'starting'].includes(condition);
-  const isDeposed = !isSilent && role !== 'leader' && typeof log?.leadingEpoch === 'number';
+  const { role, isSilent, isDeposed } = standingOf(scene, replica);
   const span = (from: number, to: number) => spanOf(scale, from, to);
+  const isNamed = scene.recordName !== undefined && scale.to - scale.from <= maxNamedCells;
   return (
     <div class="log-row" data-replica={node} data-end={log?.logEnd}>
       <div class="log-name">
@@ -107,12 +120,13 @@ function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: Repli
                 data-epoch={epoch}
                 style={span(from, to)}
               >
-                <span>epoch {epoch}</span>
+                {!isNamed && <span>epoch {epoch}</span>}
               </i>
             ))}
             <i class="bar-uncommitted" style={span(log.watermark, log.logEnd)} />
             <i class="bar-unstored" style={span(log.storedEnd, log.logEnd)} />
             <i class="bar-watermark" style={{ left: span(log.watermark, 0).left }} />
+            {isNamed && <RecordNames scene={scene} scale={scale} log={log} />}
           </>
         )}
         {truncation && <i class="bar-truncated" style={span(truncation.from, truncation.to)} />}
@@ -135,6 +149,23 @@ function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: Repli
       </div>
     </div>
   );
+}
+
+function RecordNames({ scene, scale, log }: Props & { readonly log: ReplicaState }) {
+  return epochRanges(log).flatMap(({ epoch, from, to }) => {
+    const first = Math.max(from, Math.ceil(scale.from));
+    return Array.from({ length: to - first }, (_, index) => first + index).map((offset) => (
+      <i
+        key={offset}
+        class="record-name"
+        data-long={(scene.recordName?.(epoch, offset)?.length ?? 0) > 1}
+        data-committed={offset < log.watermark}
+        style={spanOf(scale, offset, offset + 1)}
+      >
+        {scene.recordName?.(epoch, offset)}
+      </i>
+    ));
+  });
 }
 
 function ProducerRow({ scene: { acknowledged, lost }, scale }: Props) {
@@ -276,7 +307,11 @@ function ElectionCard({
   );
 }
 
-export function PictureLegend({ epochs }: { readonly epochs: readonly number[] }) {
+export function PictureLegend({ scenes }: { readonly scenes: readonly PartitionScene[] }) {
+  const logs = scenes.flatMap(({ replicas }) => replicas.flatMap(({ log }) => log ?? []));
+  const epochs = [...new Set(logs.flatMap(epochRanges).map(({ epoch }) => epoch))]
+    .sort((a, b) => a - b)
+    .slice(-epochColors);
   const keys = [
     ...epochs.map((epoch) => [`epoch-${epoch % epochColors}`, `written in epoch ${epoch}`]),
     ['key-uncommitted', 'above its watermark'],

@@ -79,10 +79,11 @@ export function Player({ playback, scene }: PlayerProps) {
   const faultMs =
     steps.find((step) => step.style === 'fault' && step.atMs > atMs)?.atMs ??
     steps.find(({ style }) => style === 'fault')?.atMs;
-  useArrowKeys({ ArrowLeft: previousMs, ArrowRight: nextMs }, seek);
+  const goTo = (toMs: number | undefined) => (toMs === undefined ? undefined : () => seek(toMs));
+  useKeys({ ArrowLeft: goTo(previousMs), ArrowRight: goTo(nextMs) });
   const slowdown = Math.round(1 / playbackRate(replay, index));
   const button = (label: string, toMs: number | undefined) => (
-    <button type="button" disabled={toMs === undefined} onClick={() => seek(toMs ?? atMs)}>
+    <button type="button" disabled={toMs === undefined} onClick={goTo(toMs)}>
       {label}
     </button>
   );
@@ -107,34 +108,57 @@ export function Player({ playback, scene }: PlayerProps) {
           <b class="player-time">{formatElapsed(atMs)}</b>
         </span>
       </div>
-      <div class="scrubber" title={scene && `Leader and ISR history of ${scene.name}`}>
-        <div class="scrubber-signs" aria-hidden="true">
-          {steps
-            .filter(({ style }) => markedStyles.includes(style))
-            .map((step) => (
-              <span
-                key={step.atMs}
-                class={`sign-${step.style}`}
-                style={{ left: leftOf(replay, step.atMs) }}
-              >
-                {stepSigns[step.style]}
-              </span>
-            ))}
-        </div>
-        {scene && <History replay={replay} scene={scene} />}
-        <input
-          type="range"
-          aria-label="Position in the replay"
-          aria-valuetext={formatElapsed(atMs)}
-          min={startMs}
-          max={endMs}
-          step="any"
-          value={atMs}
-          onInput={(event) => seek(event.currentTarget.valueAsNumber)}
-        />
-      </div>
+      <Scrubber {...{ replay, atMs, seek, scene, startMs, endMs }} />
       <TimelineLegend />
     </section>
+  );
+}
+
+interface ScrubberProps extends Position, Pick<PlayerProps, 'scene'> {
+  readonly startMs: number;
+  readonly endMs: number;
+}
+
+/** A slider along the leadership history, with signs for the faults, repairs and elections. */
+export function Scrubber({ replay, atMs, seek, scene, startMs, endMs }: ScrubberProps) {
+  const marked = replay
+    .all('narration')
+    .filter((step) => markedStyles.includes(step.style) && step.atMs >= startMs);
+  return (
+    <div class="scrubber" title={scene && `Leader and ISR history of ${scene.name}`}>
+      <div class="scrubber-signs" aria-hidden="true">
+        {marked.map((step, index) => (
+          <span
+            key={index}
+            class={`sign-${step.style}`}
+            style={{ left: spanStyle((step.atMs - startMs) / (endMs - startMs), 0).left }}
+          >
+            {stepSigns[step.style]}
+          </span>
+        ))}
+      </div>
+      {scene && (
+        <LeadershipStrip
+          replicas={scene.replicas.map(({ node }) => node)}
+          periods={replay
+            .all('partition')
+            .filter((state) => nameOf(state) === scene.name)
+            .map(({ atMs, leader, isr }) => ({ fromMs: atMs, leader, isr }))}
+          fromMs={startMs}
+          toMs={endMs}
+        />
+      )}
+      <input
+        type="range"
+        aria-label="Position in the replay"
+        aria-valuetext={formatElapsed(atMs)}
+        min={startMs}
+        max={endMs}
+        step="any"
+        value={atMs}
+        onInput={(event) => seek(event.currentTarget.valueAsNumber)}
+      />
+    </div>
   );
 }
 
@@ -158,44 +182,23 @@ function TimelineLegend() {
   );
 }
 
-function History({ replay, scene }: { readonly replay: Replay; readonly scene: PartitionScene }) {
-  const periods = replay
-    .all('partition')
-    .filter((state) => nameOf(state) === scene.name)
-    .map(({ atMs, leader, isr }) => ({ fromMs: atMs, leader, isr }));
-  const replicas = scene.replicas.map(({ node }) => node);
-  return (
-    <LeadershipStrip
-      replicas={replicas}
-      periods={periods}
-      fromMs={replay.startMs}
-      toMs={replay.endMs}
-    />
-  );
-}
-
-/** Steps with the arrow keys, wherever the focus is, except in a list of choices. */
-function useArrowKeys(
-  targets: Readonly<Record<string, number | undefined>>,
-  seek: Position['seek'],
-): void {
-  const latest = useRef(targets);
-  latest.current = targets;
+/** Handles keys wherever the focus is, except in a list of choices. Space is left to buttons. */
+export function useKeys(handlers: Readonly<Record<string, (() => void) | undefined>>): void {
+  const latest = useRef(handlers);
+  latest.current = handlers;
   useEffect(() => {
     const onKey = (event: KeyboardEvent): void => {
-      const isModified = event.altKey || event.ctrlKey || event.metaKey;
-      const toMs = latest.current[event.key];
-      if (toMs === undefined || isModified || event.target instanceof HTMLSelectElement) return;
+      const { key, target, altKey, ctrlKey, metaKey } = event;
+      const handler = latest.current[key];
+      const owners = key === ' ' ? 'select, button, [role=button], [type=checkbox]' : 'select';
+      const isTaken = target instanceof Element && target.matches(owners);
+      if (handler === undefined || altKey || ctrlKey || metaKey || isTaken) return;
       event.preventDefault();
-      seek(toMs);
+      handler();
     };
     addEventListener('keydown', onKey);
     return () => removeEventListener('keydown', onKey);
   }, []);
-}
-
-function leftOf({ startMs, endMs }: Replay, atMs: number): string {
-  return spanStyle((atMs - startMs) / (endMs - startMs), 0).left;
 }
 
 export function formatElapsed(ms: number): string {

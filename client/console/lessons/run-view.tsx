@@ -1,9 +1,10 @@
 /** One run of a lesson. It follows the run while that is live, and then becomes its replay. */
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { Panel } from '../components/layout.tsx';
-import { epochRanges, nameOf, type PartitionScene, type Replay } from '../core/replay.ts';
+import { type NetworkScene, nameOf, type PartitionScene, type Replay } from '../core/replay.ts';
+import { NetworkPicture } from './network-picture.tsx';
 import { PartitionPicture, PictureLegend } from './partition-picture.tsx';
-import { formatElapsed, Player, type Position, stepSigns, usePlayback } from './player.tsx';
+import { Player, usePlayback } from './player.tsx';
 import {
   Charts,
   Checks,
@@ -13,6 +14,7 @@ import {
   Survivors,
   VerdictBanner,
 } from './results.tsx';
+import { Story } from './story.tsx';
 
 export function RunView({ replay }: { readonly replay: Replay }) {
   const [verdict] = replay.all('verdict');
@@ -36,8 +38,14 @@ export function RunView({ replay }: { readonly replay: Replay }) {
       <VerdictBanner replay={replay} />
       {verdict && <Player playback={playback} scene={scenes[0]} />}
       <div class="stage">
-        <Pictures scenes={scenes} />
-        <Story position={playback} isLive={verdict === undefined} />
+        <Pictures scenes={scenes} networks={replay.networksAt(atMs)} />
+        <Panel title={verdict ? 'What happened' : 'What is happening'}>
+          <Story
+            steps={replay.steps}
+            current={replay.stepAt(atMs)}
+            onSelect={verdict && ((step) => playback.seek(step.atMs))}
+          />
+        </Panel>
       </div>
       {failovers.length > 0 && (
         <Panel title="Where the time went">
@@ -67,12 +75,14 @@ export function RunView({ replay }: { readonly replay: Replay }) {
   );
 }
 
-function Pictures({ scenes }: { readonly scenes: readonly PartitionScene[] }) {
+function Pictures({
+  scenes,
+  networks,
+}: {
+  readonly scenes: readonly PartitionScene[];
+  readonly networks: readonly NetworkScene[];
+}) {
   const [isWhole, setWhole] = useState(false);
-  const logs = scenes.flatMap(({ replicas }) => replicas.flatMap(({ log }) => log ?? []));
-  const epochs = [...new Set(logs.flatMap(epochRanges).map(({ epoch }) => epoch))].sort(
-    (a, b) => a - b,
-  );
   const toggle = (
     <label class="check">
       <input type="checkbox" checked={isWhole} onClick={() => setWhole(!isWhole)} /> Whole log
@@ -80,6 +90,12 @@ function Pictures({ scenes }: { readonly scenes: readonly PartitionScene[] }) {
   );
   return (
     <Panel title="Replicas" actions={toggle}>
+      {networks.map((network) => {
+        const own = scenes.filter(({ state }) => state.cluster === network.members.cluster);
+        // With several partitions, a node has no single role.
+        const partition = own.length === 1 ? own[0] : undefined;
+        return <NetworkPicture key={network.members.cluster} {...{ network, partition }} />;
+      })}
       <div class="pictures" data-compact={scenes.length > 1}>
         {scenes.map((scene) => (
           <PartitionPicture
@@ -90,51 +106,7 @@ function Pictures({ scenes }: { readonly scenes: readonly PartitionScene[] }) {
           />
         ))}
       </div>
-      <PictureLegend epochs={epochs} />
-    </Panel>
-  );
-}
-
-/** The narration. It scrolls to keep the current step in view, and each step moves the replay. */
-function Story({
-  position: { replay, atMs, seek },
-  isLive,
-}: {
-  readonly position: Position;
-  readonly isLive: boolean;
-}) {
-  const list = useRef<HTMLOListElement>(null);
-  const current = replay.stepAt(atMs);
-  useLayoutEffect(() => {
-    const item = list.current?.children[current];
-    if (item instanceof HTMLElement)
-      list.current?.scrollTo({
-        top: item.offsetTop + (item.offsetHeight - list.current.clientHeight) / 2,
-      });
-  }, [current, isLive]);
-  return (
-    <Panel title={isLive ? 'What is happening' : 'What happened'}>
-      <ol class="story" ref={list} aria-live={isLive ? 'polite' : undefined}>
-        {replay.steps.map(({ atMs: stepMs, style, subject, text }, index) => (
-          <li key={stepMs} class={`story-${style}`} data-ahead={index > current}>
-            <button
-              type="button"
-              disabled={isLive}
-              aria-current={index === current ? 'step' : undefined}
-              onClick={() => seek(stepMs)}
-            >
-              <time class="event-time">{formatElapsed(stepMs)}</time>
-              <span class={`event-sign sign-${style}`} aria-hidden="true">
-                {stepSigns[style]}
-              </span>
-              <span class="story-text">
-                {subject && <small class="muted">{subject} </small>}
-                {text}
-              </span>
-            </button>
-          </li>
-        ))}
-      </ol>
+      <PictureLegend scenes={scenes} />
     </Panel>
   );
 }

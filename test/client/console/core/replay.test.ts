@@ -60,6 +60,25 @@ describe('replay of a lesson', () => {
     expect(sceneAt(170, [...failoverFacts, late]).state.leader).toBe(2);
   });
 
+  it('gives the same scenes whether the facts come at once or one by one', () => {
+    const replay = new Replay();
+    for (const fact of failoverFacts.toSorted((a, b) => a.atMs - b.atMs)) replay.add([fact]);
+    for (const atMs of [50, 135, 150, 300]) expect(replay.sceneAt(atMs)).toEqual([sceneAt(atMs)]);
+  });
+
+  it('shows the links that are cut in each direction, and no network without members', () => {
+    const link = { kind: 'link', cluster: '', delayMs: 0 } as const;
+    const parties = { brokers: [1, 2], controllers: [], activeControllers: [], clients: [] };
+    const replay = new Replay([
+      { kind: 'members', atMs: 1, cluster: '', ...parties },
+      { ...link, atMs: 2, from: 1, to: 2, condition: 'cut' },
+      { ...link, atMs: 2, from: 2, to: 1, condition: 'cut' },
+      { ...link, atMs: 3, from: 1, to: 2, condition: 'working' },
+    ]);
+    const senders = (atMs: number) => replay.networksAt(atMs)[0]?.links.map(({ from }) => from);
+    expect([0, 1, 2, 3].map(senders)).toEqual([undefined, [], [1, 2], [2]]);
+  });
+
   it('starts at the first chapter, and can stop at each of two simultaneous steps', () => {
     const twin: Fact = { kind: 'narration', atMs: 200, style: 'step', text: 'At the same time.' };
     const replay = new Replay([...failoverFacts, twin]);
