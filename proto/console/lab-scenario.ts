@@ -54,6 +54,9 @@ export function parseScenario(text: string): Scenario {
     replicas,
     settings: reader.settings(root.get('settings'), 'all') as LabSettings,
     actions: root.get('actions').list(0, labLimits.actions).map(timed),
+    ...(root.get('endMs').isPresent && {
+      endMs: root.get('endMs').number(0, labLimits.durationMs),
+    }),
   };
 }
 

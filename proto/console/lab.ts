@@ -5,6 +5,8 @@
 import type { NetworkPreset } from '../model/network.ts';
 import type { Fact, Party } from './lessons.ts';
 
+export { networkPresets } from '../model/network.ts';
+
 /** The choices that can change during a run. */
 export interface LabSettings {
   readonly acks: 'leader' | 'semi-sync' | 'all';
@@ -54,6 +56,17 @@ export interface Scenario {
   readonly settings: LabSettings;
   /** In time order. */
   readonly actions: readonly TimedAction[];
+  /** How far the run had got when it was saved. The page pauses there. */
+  readonly endMs?: number;
+}
+
+/** The data that the lab's file embeds for its page. */
+export interface LabData {
+  readonly version: string;
+  /** A data URL. */
+  readonly icon: string;
+  /** The source of the worker. */
+  readonly worker: string;
 }
 
 export const labLimits = {
