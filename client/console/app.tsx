@@ -1,9 +1,9 @@
 /** The web console's entry point: the navigation, the top bar and the page for the current URL. */
 import { render } from 'preact';
-import { useLayoutEffect, useState } from 'preact/hooks';
 import { forgetCredentials, savedCredentials } from './api.ts';
 import { ConnectionBanner, SignIn } from './components/connection.tsx';
 import { Empty, Loading, Page, Pill } from './components/layout.tsx';
+import { ThemeButton } from './components/theme-button.tsx';
 import { AccessPage } from './pages/access.tsx';
 import { BrokerPage, BrokersPage } from './pages/brokers.tsx';
 import { GroupPage, GroupsPage } from './pages/groups.tsx';
@@ -140,6 +140,12 @@ function App() {
                 {label}
               </a>
             ))}
+          <a href="/console/lab.html" target="_blank" rel="noreferrer">
+            <svg viewBox="0 0 22 22" aria-hidden="true">
+              <path d="M8 3h6M9 3v6l-5 10h14L13 9V3M7 14h8" />
+            </svg>
+            Lab
+          </a>
         </nav>
       </aside>
       <div class="content">
@@ -198,23 +204,6 @@ function TopBar() {
         </button>
       )}
     </header>
-  );
-}
-
-const themes = ['system', 'light', 'dark'];
-const themeKey = 'highwater-theme';
-
-function ThemeButton() {
-  const [theme, setTheme] = useState(() => localStorage.getItem(themeKey) ?? 'system');
-  useLayoutEffect(() => {
-    document.documentElement.dataset['theme'] = theme;
-    localStorage.setItem(themeKey, theme);
-  }, [theme]);
-  const next = themes[themes.indexOf(theme) + 1] ?? 'system';
-  return (
-    <button type="button" class="plain" onClick={() => setTheme(next)}>
-      Theme: {theme}
-    </button>
   );
 }
 

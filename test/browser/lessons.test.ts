@@ -75,6 +75,13 @@ describe.skipIf(browserPath === undefined)(
       expect(await readdir(directory.root)).toEqual(['data']);
     }
 
+    it('links to the lab, which runs when a node serves it', async () => {
+      const page = await open();
+      const link = page.getByRole('navigation').getByRole('link', { name: 'Lab' });
+      await page.goto(new URL((await link.getAttribute('href')) ?? '', dev.consoleUrl).href);
+      await expectText(page, '.story', 'The cluster is ready');
+    });
+
     it('replays a failover from the fault to the new epoch, and accounts for its time', async () => {
       const page = await open();
       expect(await runLesson(page, 'failover')).toBe('holds');
@@ -83,6 +90,7 @@ describe.skipIf(browserPath === undefined)(
       expect(stepWith(steps, /is killed/).picture).toMatch(
         `leader ${killed} · epoch 1 ISR: nodes 1, 2, 3`,
       );
+      await expectText(page, '.network', /Node 1.*Node 2.*Node 3/);
       expect(stepWith(steps, /fences it/).picture).toMatch('no leader · epoch 2');
       expect(stepWith(steps, /is elected/).picture).toMatch(
         /wins\. Its log is.*(Node \d 1 [\d,]+ (★ elected|–|late, not counted) ?){2}/,

@@ -32,13 +32,19 @@ export interface WatchedPage {
 export async function openPage(
   browser: Browser,
   url: string,
-  options: { readonly width: number; readonly height: number; readonly dark?: boolean },
+  options: {
+    readonly width: number;
+    readonly height: number;
+    readonly dark?: boolean;
+    readonly offline?: boolean;
+  },
 ): Promise<WatchedPage> {
-  const { width, height, dark = false } = options;
+  const { width, height, dark = false, offline = false } = options;
   const page = await browser.newPage({
     viewport: { width, height },
     colorScheme: dark ? 'dark' : 'light',
     reducedMotion: 'reduce',
+    offline,
   });
   const errors: string[] = [];
   const hosts = new Set<string>();

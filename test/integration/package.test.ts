@@ -265,7 +265,7 @@ describe('the installed package', () => {
     expect(code).toBe(0);
   });
 
-  it.each(['index.html', 'app.js', 'app.css', 'icon.svg'])(
+  it.each(['index.html', 'app.js', 'app.css', 'icon.svg', 'lab.html'])(
     'includes the web console file %s',
     (name) => {
       const installed = join(folder, 'node_modules/highwater/dist/client/console', name);

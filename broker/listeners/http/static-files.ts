@@ -1,11 +1,11 @@
 /**
- * Serves the web console's bundled page, script and styles. They are read
- * into memory once, so no request path ever reaches the file system.
+ * Serves the web console's bundled page, script and styles. Each is read into memory when it is
+ * first requested. Their names are listed here, so no request can choose what is read.
  */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { extname, join } from 'node:path';
+import { extname } from 'node:path';
 import { consoleGuides } from '../../../proto/console/guides.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { sendText } from './responses.ts';
@@ -45,27 +45,32 @@ const commonHeaders = {
   'cache-control': 'no-cache',
 };
 
-let filesByPath: ReadonlyMap<string, StaticFile> | undefined;
+/** The lab is one file with a stricter policy of its own, which cannot forbid framing. */
+const labHeaders = { ...commonHeaders, 'content-security-policy': "frame-ancestors 'none'" };
+
+const names = ['index.html', 'app.js', 'app.css', 'icon.svg', 'lab.html', ...consoleGuides];
+const filesByName = new Map<string, StaticFile>();
 
 export function sendConsoleFile(
   path: string,
   request: IncomingMessage,
   response: ServerResponse,
 ): void {
-  filesByPath ??= readFiles();
-  const file = filesByPath.get(path === '/' ? '/console/index.html' : path);
+  const name = path === '/' ? 'index.html' : names.find((each) => path === `/console/${each}`);
+  const file = name === undefined ? undefined : findFile(name);
   if (file === undefined) {
-    const isBuilt = filesByPath.has('/console/app.js');
+    const isBuilt = findFile('app.js') !== undefined;
     const text = isBuilt ? 'not found' : 'the web console is not built; run "npm run build"';
     return sendText(response, 404, `${text}\n`);
   }
   const { bytes, contentType, etag } = file;
+  const headers = name === 'lab.html' ? labHeaders : commonHeaders;
   if (request.headers['if-none-match'] === etag) {
-    response.writeHead(304, { ...commonHeaders, etag }).end();
+    response.writeHead(304, { ...headers, etag }).end();
     return;
   }
   response.writeHead(200, {
-    ...commonHeaders,
+    ...headers,
     etag,
     'content-type': contentType,
     'content-length': bytes.length,
@@ -73,12 +78,10 @@ export function sendConsoleFile(
   response.end(request.method === 'HEAD' ? undefined : bytes);
 }
 
-function readFiles(): ReadonlyMap<string, StaticFile> {
-  const directory = packagePath('dist/client/console');
-  const names = ['index.html', 'app.js', 'app.css', 'icon.svg', ...consoleGuides].filter((name) =>
-    existsSync(join(directory, name)),
-  );
-  return new Map(names.map((name) => [`/console/${name}`, loadFile(join(directory, name))]));
+function findFile(name: string): StaticFile | undefined {
+  const path = packagePath(`dist/client/console/${name}`);
+  if (!filesByName.has(name) && existsSync(path)) filesByName.set(name, loadFile(path));
+  return filesByName.get(name);
 }
 
 function loadFile(path: string): StaticFile {

@@ -38,6 +38,9 @@ export const commands: readonly LazyCommand[] = [
   ...commandsIn(() => import('../demo/demo-command.ts'), {
     demoCommand: ['demo', 'Run a lesson that demonstrates replication under failures.'],
   }),
+  ...commandsIn(() => import('./lab-command.ts'), {
+    labCommand: ['lab', 'Write a web page in which to break a simulated cluster, with a course.'],
+  }),
   ...commandsIn(() => import('../bench/bench-command.ts'), {
     benchCommand: ['bench', 'Measure the throughput and latency of each acks level.'],
   }),

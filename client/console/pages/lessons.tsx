@@ -40,16 +40,18 @@ export function LessonsPage() {
       <p class="muted">
         Each lesson starts real broker processes of its own, breaks them, and checks its claim
         against what they recorded. Afterwards you can replay it step by step. Your cluster and
-        topics are not touched.
+        topics are not touched. The lessons are numbered in a suggested order. If you are new to
+        Kafka, take the course in <a href="/console/lab.html">the lab</a> first.
       </p>
       <Problem text={error} />
       <Loaded resource={resource}>
         {({ lessons, runs }) => (
           <ul class="cards" aria-label="Lessons">
-            {lessons.map((lesson) => (
+            {lessons.map((lesson, index) => (
               <li key={lesson.name} class="card lesson-card" data-lesson={lesson.name}>
                 <div class="card-head">
                   <h2>
+                    <span class="muted">{index + 1}. </span>
                     <a href={href('lessons', lesson.name)}>{lesson.title}</a>
                   </h2>
                   <StatusPill run={runs.findLast((other) => other.lesson === lesson.name)} />

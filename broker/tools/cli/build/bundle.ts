@@ -12,6 +12,7 @@ import { consoleGuides } from '../../../../proto/console/guides.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { buildClientPackage } from './client-package.ts';
 import { commonJsOptions } from './commonjs.ts';
+import { buildLabPage } from './lab-page.ts';
 import { buildLabWorker } from './lab-worker.ts';
 
 const chunkDirectory = 'command';
@@ -66,6 +67,7 @@ await build({
   format: 'esm',
   target: 'es2022',
 });
+await buildLabPage(licences.join('\n'));
 // Nodes serve the guides as plain text and without the other pages, so links become paths in the docs.
 for (const name of consoleGuides) {
   const text = readFileSync(packagePath(`docs/operations/${name}`), 'utf8').replaceAll(
