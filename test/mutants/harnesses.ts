@@ -308,6 +308,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectForeignBlockNotCopied('most'),
     (module) => module.expectBatchOfNewEpochKept(),
     (module) => module.expectElectionAwaitsOutsider(),
+    (module) => module.expectSurplusBytesRemoved(),
   ]),
   {
     name: 'lost-logs',

@@ -63,7 +63,7 @@ export interface SpliceEvidence {
 
 /** Whether the copy may be written over the start of the range. */
 export function maySplice(range: DamagedRange, copy: Copy, evidence: SpliceEvidence): boolean {
-  if (!fits(range, copy)) return false;
+  if (!fits(range, copy) || leavesOnlySurplus(range, copy, evidence.damagedBytes)) return false;
   // Damage may have put valid batches of another log next to the range. Splicing would hide them.
   if (!evidence.isCompacted) return !evidence.hasOtherNeighbour;
   if (copy.headers.every((header) => isRemnantOf(header, copy, evidence.damagedBytes))) return true;
@@ -81,6 +81,16 @@ function fits({ from, to, position, endPosition }: DamagedRange, copy: Copy): bo
   if (endPosition === undefined) return true;
   const end = position + copy.bytes.length;
   return copy.to === to ? end === endPosition : end < endPosition;
+}
+
+/**
+ * Whether the range already has the copy's bytes, and is damaged only by those that follow in its file.
+ * A splice would change nothing, and be repeated for ever. Only a replacement removes them.
+ */
+function leavesOnlySurplus(range: DamagedRange, copy: Copy, damaged: Buffer): boolean {
+  const isLast = range.endPosition === undefined && copy.to === range.to;
+  const hasSurplus = range.position + copy.bytes.length < range.segment.bytes;
+  return isLast && hasSurplus && damaged.equals(copy.bytes);
 }
 
 /** Whether the damaged bytes still have this batch's checksum, or all that the checksum covers. */

@@ -135,6 +135,13 @@ export const batchRepairMutants: readonly Mutant[] = [
     'members',
   ),
   mutant(
+    'splice-without-effect',
+    'A segment with surplus bytes is spliced again and again, and never replaced.',
+    core,
+    'isLast && hasSurplus && damaged.equals(copy.bytes)',
+    'false',
+  ),
+  mutant(
     'take-first-copy',
     'A replica takes the misplaced batches at the start of the file of another.',
     'broker/replication/repair/repair-attempt.ts',

@@ -28,6 +28,7 @@ import {
   expectRollbackRevivesNothing,
   expectScatteredDamageRepaired,
   expectSlowLogScrubbed,
+  expectSurplusBytesRemoved,
   expectTombstoneNotLost,
   expectUncommittedTailDropped,
   expectWrongLastEpochRepaired,
@@ -203,6 +204,8 @@ describe('a damaged replica', () => {
   it('holds up an election that a shorter log would win', expectElectionAwaitsRepair);
 
   it('does so from outside the ISR and ELR too', expectElectionAwaitsOutsider);
+
+  it('removes the bytes after a first segment that is otherwise intact', expectSurplusBytesRemoved);
 
   it.each(['deleted', 'emptied'])(
     'does not forget the aborts in a first segment that was %s, if it must replay them',

@@ -563,3 +563,13 @@ export async function expectElectionAwaitsOutsider(): Promise<void> {
   scene.cluster.network.healAll();
   await expectRecovery(scene);
 }
+
+/** The first segment has all its batches within 4 KiB, and then bytes that do not belong there. */
+export async function expectSurplusBytesRemoved(): Promise<void> {
+  const scene = await withBatches({ 'segment.bytes': '4096' });
+  const [node] = scene.brokers;
+  await scene.stopBrokers();
+  const [path = ''] = filesIn(node.disk, scene.folder('t'));
+  node.disk.replaceContent(path, Buffer.concat([contentOf(node.disk, path), Buffer.alloc(50, 7)]));
+  await expectRecovery(scene);
+}
