@@ -1,8 +1,8 @@
 /**
  * The last build step: bundles the CLI into a few chunks, because resolving and reading hundreds of
  * modules is a large part of start-up time. Each command still loads only the chunks that it needs.
- * It also builds the client's package, a CommonJS copy of `highwater/testing`, the lab's worker and
- * the web console.
+ * It also builds the client's package, a CommonJS copy of `highwater/testing`, the web console and
+ * the lab.
  */
 
 import { chmodSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,6 @@ import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { buildClientPackage } from './client-package.ts';
 import { commonJsOptions } from './commonjs.ts';
 import { buildLabPage } from './lab-page.ts';
-import { buildLabWorker } from './lab-worker.ts';
 
 const chunkDirectory = 'command';
 
@@ -49,8 +48,6 @@ await build({
   packages: 'external',
   ...commonJsOptions,
 });
-
-await buildLabWorker();
 
 // The web console includes its libraries, so it must carry their licences.
 const licences = ['preact', 'uplot'].map(

@@ -4,8 +4,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { build } from 'esbuild';
 import type { LabData } from '../../../../proto/console/lab.ts';
 import { packagePath, packageVersion } from '../../../../proto/runtime/node/package-files.ts';
+import { bundleForWorker } from './lab-worker.ts';
 
-/** The worker must have been built. `licences` are those of the page's libraries, as a comment. */
+/** `licences` are those of the page's libraries, as a comment. */
 export async function buildLabPage(licences: string): Promise<void> {
   const bundle = async (name: string): Promise<string> => {
     const { outputFiles } = await build({
@@ -23,7 +24,7 @@ export async function buildLabPage(licences: string): Promise<void> {
   const page = labPage(await bundle('lab.tsx'), await bundle('lab.css'), {
     version: packageVersion(),
     icon: `data:image/svg+xml;base64,${icon}`,
-    worker: readFileSync(packagePath('dist/client/console/lab-worker.js'), 'utf8'),
+    worker: await bundleForWorker(packagePath('broker/tools/lab/worker.ts')),
   });
   writeFileSync(packagePath('dist/client/console/lab.html'), page);
 }

@@ -1,5 +1,5 @@
 /** Bundles real nodes and clients as a classic script for a Web Worker. */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { build, type Metafile, type Plugin } from 'esbuild';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 
@@ -16,11 +16,6 @@ const browserVariants: Plugin = {
     bundler.onResolve({ filter: replaced }, () => ({ path }));
   },
 };
-
-export async function buildLabWorker(): Promise<void> {
-  const script = await bundleForWorker(`${labFolder}/worker.ts`);
-  writeFileSync(packagePath('dist/client/console/lab-worker.js'), script);
-}
 
 /** Returns the minified script, which starts with the licences of the libraries in it. */
 export async function bundleForWorker(entryPoint: string): Promise<string> {
