@@ -45,6 +45,7 @@ export const logTables = [
   'log-compaction',
   'log-removed',
   'log-aborted',
+  'log-sizes',
 ] as const;
 
 const [
@@ -55,7 +56,10 @@ const [
   cleanerTable,
   removalTable,
   abortedTable,
+  sizeTable,
 ] = logTables;
+/** Segment sizes are saved twice, because they cannot be rebuilt from files that may be old copies. */
+const sizeTables = [cleanerTable, sizeTable];
 const empty = Buffer.alloc(0);
 type NodeValueName = 'stamp' | 'journal-floor' | 'journal-files' | 'inventory';
 
@@ -151,10 +155,11 @@ export class LogChanges {
     { from, to = Number.MAX_SAFE_INTEGER }: { readonly from: number; readonly to?: number },
     segments: readonly Pick<SegmentFile, 'baseOffset' | 'bytes'>[] = [],
   ): this {
-    const table = cleanerTable;
-    this.list.push({ table, key: encodeLogKeyAt(key, from), removeTo: encodeLogKeyAt(key, to) });
-    for (const { baseOffset, bytes } of segments)
-      this.list.push({ table, key: encodeLogKeyAt(key, baseOffset), value: encodeNumber(bytes) });
+    for (const table of sizeTables) {
+      this.list.push({ table, key: encodeLogKeyAt(key, from), removeTo: encodeLogKeyAt(key, to) });
+      for (const { baseOffset, bytes } of segments)
+        this.list.push({ table, key: encodeLogKeyAt(key, baseOffset), value: encodeNumber(bytes) });
+    }
     return this;
   }
 
@@ -262,8 +267,9 @@ export class LogStore {
   markOldCopies(key: TopicIdPartition, files: SegmentFile[]): SegmentFile[] {
     if (files.length === 0 || !this.repairsBatches()) return files;
     return files.map((file) => {
+      const row = encodeLogKeyAt(key, file.baseOffset);
       const bytes = decodeNumber(
-        this.#store.get(cleanerTable, encodeLogKeyAt(key, file.baseOffset)),
+        this.#store.get(cleanerTable, row) ?? this.#store.get(sizeTable, row),
       );
       return file.bytes > (bytes ?? Infinity) ? { ...file, bytes: 0, isOldCopy: true } : file;
     });

@@ -309,6 +309,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectBatchOfNewEpochKept(),
     (module) => module.expectElectionAwaitsOutsider(),
     (module) => module.expectSurplusBytesRemoved(),
+    (module) => module.expectOldSegmentReplaced('stopped', 'log-compaction'),
   ]),
   {
     name: 'lost-logs',

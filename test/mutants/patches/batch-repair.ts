@@ -68,6 +68,16 @@ export const batchRepairMutants: readonly Mutant[] = [
     ),
     rule: 'B5.14',
   },
+  {
+    ...mutant(
+      'ignore-second-size',
+      'An old copy of a compacted segment is served if one row of the metadata store is damaged too.',
+      'broker/storage/log-store.ts',
+      ' ?? this.#store.get(sizeTable, row)',
+      '',
+    ),
+    rule: 'B5.14',
+  },
   mutant(
     'trust-overlapping-block',
     'Recovery keeps batches of another log, although later ones have the same offsets.',

@@ -7,8 +7,14 @@ import type { KeyValueEntry } from '../../../proto/runtime/key-value.ts';
 import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { choose, type World } from '../world.ts';
 
-/** A node can rebuild these from its segments, so damage to them is no loss of storage. */
-export const derivedTables = ['log-producers', 'log-aborted', 'log-compaction', ...indexTables];
+/** A node can rebuild these from its segments, or has a second copy, so damage to them is no loss of storage. */
+export const derivedTables = [
+  'log-producers',
+  'log-aborted',
+  'log-compaction',
+  'log-sizes',
+  ...indexTables,
+];
 export const primaryTables = ['log-record', 'log-active', 'log-node', checksumTable];
 
 export const rowFaultKinds = ['flipped key', 'flipped value', 'deleted row', 'stale row'] as const;

@@ -248,7 +248,12 @@ describe('a replica that has lost storage', () => {
 describe('the repair of a compacted log', () => {
   it.each(['running', 'stopped'] as const)(
     'replaces an old copy of a segment that appears while the node is %s',
-    expectOldSegmentReplaced,
+    (moment) => expectOldSegmentReplaced(moment),
+  );
+
+  it.each(['log-compaction', 'log-sizes'])(
+    'replaces an old copy of a segment although the rows of %s are lost too',
+    (table) => expectOldSegmentReplaced('stopped', table),
   );
 
   it('takes a replacement from a replica that left the ISR first in a full outage', async () => {

@@ -458,7 +458,10 @@ export async function expectRollbackRevivesNothing(others: KeyValue[] = []): Pro
 }
 
 /** A segment returns to its state before compaction, with a value whose tombstone has been dropped. */
-export async function expectOldSegmentReplaced(moment: 'running' | 'stopped'): Promise<void> {
+export async function expectOldSegmentReplaced(
+  moment: 'running' | 'stopped',
+  lostTable?: string,
+): Promise<void> {
   const scene = await startDamageScene({ t: compacted });
   const [node] = scene.brokers;
   await scene.send('t', record('deleted'), record('kept', 3_000));
@@ -470,6 +473,7 @@ export async function expectOldSegmentReplaced(moment: 'running' | 'stopped'): P
   await compactFully(scene);
   if (moment === 'stopped') await scene.stopBrokers();
   node.disk.replaceContent(path, earlier);
+  if (lostTable !== undefined) await scene.run(deleteLogRows(scene.world, node, lostTable));
   for (const each of scene.brokers) each.start();
   await scene.time.advance(20_000);
   await expectRecovery(scene);
