@@ -45,7 +45,7 @@ export const logTables = [
   'log-compaction',
   'log-removed',
   'log-aborted',
-  'log-sizes',
+  'log-segment-sizes',
 ] as const;
 
 const [

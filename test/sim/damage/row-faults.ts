@@ -12,7 +12,7 @@ export const derivedTables = [
   'log-producers',
   'log-aborted',
   'log-compaction',
-  'log-sizes',
+  'log-segment-sizes',
   ...indexTables,
 ];
 export const primaryTables = ['log-record', 'log-active', 'log-node', checksumTable];

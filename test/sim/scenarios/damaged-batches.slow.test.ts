@@ -251,7 +251,7 @@ describe('the repair of a compacted log', () => {
     (moment) => expectOldSegmentReplaced(moment),
   );
 
-  it.each(['log-compaction', 'log-sizes'])(
+  it.each(['log-compaction', 'log-segment-sizes'])(
     'replaces an old copy of a segment although the rows of %s are lost too',
     (table) => expectOldSegmentReplaced('stopped', table),
   );
