@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import type { SnapshotSizes } from '../../controller/raft/timing.ts';
+import type { StreamWrapper } from '../../proto/link/link-endpoint.ts';
 import {
   createTcpNetwork,
   type LinkCredentials,
@@ -66,6 +67,8 @@ export interface NodeRuntime {
   /** Replaces the configured authentication, for simulated clients that carry no real credentials. */
   readonly authenticator?: Authenticator | undefined;
   readonly network: WireNetwork;
+  /** Lets a test cluster hold up one kind of stream. */
+  readonly wrapStream?: StreamWrapper;
   /** `isReady` backs the health service, the only one open to unauthenticated clients. */
   createRpcServer(isReady: () => boolean, authenticate?: AuthenticateCall): RpcServer;
   createHttpServer(): HttpServer;

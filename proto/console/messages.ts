@@ -209,7 +209,22 @@ export interface GroupView {
 }
 
 /** A fault injection action. Available only if the cluster's launcher provides controls. */
-export type NodeAction = 'kill' | 'pause' | 'resume' | 'isolate' | 'slow' | 'heal' | 'restart';
+const faultActions = ['kill', 'kill-in-flight', 'freeze', 'lag', 'isolate', 'slow'] as const;
+export const nodeActions = [...faultActions, 'resume', 'heal', 'restart'] as const;
+export type NodeAction = (typeof nodeActions)[number];
+
+export function isFault(action: NodeAction): boolean {
+  return faultActions.some((fault) => fault === action);
+}
+
+export const demoTimes = {
+  /** The `replica.lag.time.max.ms` of the sample topic. */
+  lagLimitMs: 2_000,
+  /** How late a lagging node receives its records. Topics with the default lag limit tolerate that. */
+  lagMs: 3_000,
+  /** For how long before `kill-in-flight` the node's records do not reach its followers. */
+  inFlightMs: 300,
+} as const;
 
 /** Response of /api/controls: the actions currently available for each node. */
 export interface ControlsResponse {
@@ -224,12 +239,31 @@ export interface FaultMark {
   readonly timestampMs: number;
   readonly node: number;
   readonly action: NodeAction;
+  /** Set for a fault during sample traffic. */
+  readonly effect?: FaultEffect | undefined;
+}
+
+/** The effect of one fault on the sample traffic, so far. */
+export interface FaultEffect {
+  readonly acks: string;
+  /** The longest time for which a partition acknowledged nothing. */
+  stallMs: number;
+  lost: number;
+  /** Every partition has been read back to beyond the fault. */
+  isReadBack: boolean;
 }
 
 export interface ControlledNode {
   readonly id: number;
   /** The injected fault, or `running` if there is none. */
-  readonly condition: 'running' | 'killed' | 'paused' | 'isolated' | 'slowed' | 'starting';
+  readonly condition:
+    | 'running'
+    | 'killed'
+    | 'frozen'
+    | 'lagging'
+    | 'isolated'
+    | 'slowed'
+    | 'starting';
   readonly actions: readonly NodeAction[];
 }
 
@@ -237,14 +271,14 @@ export interface ControlledNode {
 export interface SampleTrafficView {
   readonly topic: string;
   readonly isRunning: boolean;
+  /** When the totals began. */
+  readonly sinceMs: number;
   readonly acks: string;
   readonly acknowledged: number;
   /** Acknowledged records that were missing when the log was read back. */
   readonly lost: number;
   /** Sends that ended with an error. */
   readonly failed: number;
-  /** The longest time for which a partition acknowledged nothing. */
-  readonly longestGapMs: number;
   /** Why the traffic stopped by itself, or empty. */
   readonly problem: string;
 }

@@ -48,12 +48,20 @@ function trafficOf(kind: LinkStreamKind): Traffic {
   return kind === 'replication' || kind === 'forward' ? 'records' : 'control';
 }
 
+/** Replaces the handlers of a stream that this node opens. */
+export type StreamWrapper = (
+  peer: NodeId,
+  kind: LinkStreamKind,
+  handlers: LinkStreamHandlers,
+) => LinkStreamHandlers;
+
 export interface LinkEndpointOptions {
   /** Fixed for the endpoint's lifetime. A node creates a new endpoint after joining a cluster. */
   readonly identity: PeerIdentity;
   /** Supplies `PeerIdentity.metadataRevision` for each handshake. */
   readonly metadataRevision?: () => number | undefined;
   readonly network: WireNetwork;
+  readonly wrapStream?: StreamWrapper;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
@@ -114,7 +122,8 @@ class Endpoint implements LinkEndpoint {
   open(to: PeerAddress, kind: LinkStreamKind, handlers: LinkStreamHandlers): LinkStream {
     if (this.#isClosed) return this.#failedStream(handlers, 'local');
     const session = this.#sessionTo(to, trafficOf(kind));
-    if (session.canOpenStream) return session.open(kind, handlers);
+    if (session.canOpenStream)
+      return session.open(kind, this.#options.wrapStream?.(to.nodeId, kind, handlers) ?? handlers);
     this.#options.logger.warn(
       'link-streams-exhausted',
       'Cannot open a stream: the peer link is at its stream limit.',

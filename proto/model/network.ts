@@ -64,17 +64,19 @@ export interface RouteState {
   /** Set by `slow`, until the route is healed. */
   readonly slowedMsPerByte: number;
   readonly isCut: boolean;
+  readonly replicationDelayMs: number;
   /** How often the route's connections have been reset. */
   readonly resets: number;
 }
 
 const healed = { slowedMsPerByte: 0, isCut: false };
+const faultless = { ...healed, replicationDelayMs: 0 };
 
 /** One direction of a link. */
 export class Route {
   readonly from: Host;
   readonly to: Host;
-  state: RouteState = { delayMs: 0, jitterMs: 0, msPerByte: 0, resets: 0, ...healed };
+  state: RouteState = { delayMs: 0, jitterMs: 0, msPerByte: 0, resets: 0, ...faultless };
   /** The bytes that it has carried. */
   bytes = 0;
   #busy = { untilMs: 0, msPerByte: 0 };
@@ -184,6 +186,16 @@ export class Network {
     this.#change(this.#routesOf({ between: [one, other] }), () => ({ isCut: true }));
   }
 
+  /**
+   * Delays the records that a leader sends to a follower, and nothing else. Only real nodes apply it.
+   * @internal
+   */
+  delayReplication(from: number, to: number, replicationDelayMs: number): void {
+    const routes = this.#select(from, to);
+    if (routes.some(({ state }) => state.replicationDelayMs !== replicationDelayMs))
+      this.#change(routes, () => ({ replicationDelayMs }));
+  }
+
   /** Undoes `cut` and `slow` in one direction. */
   heal(from: LinkEnd, to: LinkEnd): void {
     this.#change(this.#select(from, to), () => healed);
@@ -191,7 +203,7 @@ export class Network {
 
   /** Undoes `cut` and `slow` everywhere. */
   healAll(): void {
-    this.#change(this.routes, () => healed);
+    this.#change(this.routes, () => faultless);
   }
 
   /** Closes the connections of links, and drops the bytes that are in flight or held. */

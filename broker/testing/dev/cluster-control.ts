@@ -1,5 +1,10 @@
 /** Executes the web console's fault-injection buttons, on in-process nodes or child processes. */
-import type { ControlledNode, NodeAction } from '../../../proto/console/messages.ts';
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  type ControlledNode,
+  demoTimes,
+  type NodeAction,
+} from '../../../proto/console/messages.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Network } from '../../../proto/model/network.ts';
 import type { Cluster } from '../cluster.ts';
@@ -10,26 +15,90 @@ export interface ClusterControl {
   nodes(): readonly ControlledNode[];
   /** A node's HTTP address. */
   http(id: number): string;
-  /** Resolves when the action is complete. Throws INVALID_REQUEST if it is not available. */
+  /** Throws at once if the action is not available. Otherwise resolves when it is complete. */
   act(id: number, action: NodeAction): Promise<void>;
 }
 
 type Condition = ControlledNode['condition'];
+/** The actions that depend on how the nodes are run. */
+type HostAction = Exclude<NodeAction, 'lag' | 'kill-in-flight'>;
 
-function availableActions(condition: Condition, controlsNetwork: boolean): readonly NodeAction[] {
-  const networkActions: readonly NodeAction[] = controlsNetwork ? ['isolate', 'slow'] : [];
-  switch (condition) {
-    case 'running':
-      return ['kill', 'pause', ...networkActions, 'restart'];
-    case 'killed':
-      return ['restart'];
-    case 'paused':
-      return ['resume', 'kill'];
-    case 'isolated':
-    case 'slowed':
-      return ['heal', 'kill', 'restart'];
-    case 'starting':
-      return [];
+const availableActions: Readonly<Record<Condition, readonly NodeAction[]>> = {
+  running: ['kill', 'freeze', 'lag', 'isolate', 'slow', 'restart', 'kill-in-flight'],
+  killed: ['restart'],
+  frozen: ['resume', 'kill'],
+  lagging: ['heal', 'kill', 'restart'],
+  isolated: ['heal', 'kill', 'restart'],
+  slowed: ['heal', 'kill', 'restart'],
+  starting: [],
+};
+
+const conditionAfter: Readonly<Record<NodeAction, Condition>> = {
+  kill: 'killed',
+  'kill-in-flight': 'killed',
+  freeze: 'frozen',
+  resume: 'running',
+  lag: 'lagging',
+  isolate: 'isolated',
+  slow: 'slowed',
+  heal: 'running',
+  restart: 'starting',
+};
+
+/** Longer than a follower can take to notice that its leader has been killed. */
+const neverMs = 3_600_000;
+
+abstract class BaseControl implements ClusterControl {
+  protected readonly network: Network;
+  /** The last action on each node, by ID. A finished restart counts as none. */
+  readonly #lastActions: Map<number, NodeAction>;
+
+  constructor(ids: readonly number[], network: Network) {
+    this.network = network;
+    this.#lastActions = new Map(ids.map((id) => [id, 'heal']));
+  }
+
+  abstract http(id: number): string;
+  protected abstract isRunning(id: number): boolean;
+  protected abstract apply(id: number, action: HostAction): Promise<unknown> | void;
+
+  nodes(): readonly ControlledNode[] {
+    return Array.from(this.#lastActions, ([id, action]) => {
+      const intended = conditionAfter[action];
+      // A node that has failed on its own is shown as killed.
+      const condition = intended === 'starting' || this.isRunning(id) ? intended : 'killed';
+      return { id, condition, actions: availableActions[condition] };
+    });
+  }
+
+  act(id: number, action: NodeAction): Promise<void> {
+    const node = this.nodes().find((each) => each.id === id);
+    if (node === undefined)
+      throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
+    if (node.actions.includes(action)) return this.#perform(id, action);
+    const message = `cannot ${action} node ${id}: it is ${node.condition}`;
+    throw new HighwaterError('INVALID_REQUEST', message);
+  }
+
+  async #perform(id: number, action: NodeAction): Promise<void> {
+    this.#record(id, action);
+    if (action === 'lag') return;
+    if (action === 'kill-in-flight') await delay(demoTimes.inFlightMs);
+    try {
+      await this.apply(id, action === 'kill-in-flight' ? 'kill' : action);
+    } finally {
+      if (action === 'restart') this.#record(id, 'heal');
+    }
+  }
+
+  #record(id: number, action: NodeAction): void {
+    this.#lastActions.set(id, action);
+    for (const [from, sender] of this.#lastActions)
+      for (const [to, receiver] of this.#lastActions) {
+        const lagMs = receiver === 'lag' ? demoTimes.lagMs : 0;
+        if (from !== to)
+          this.network.delayReplication(from, to, sender === 'kill-in-flight' ? neverMs : lagMs);
+      }
   }
 }
 
@@ -37,76 +106,32 @@ function availableActions(condition: Condition, controlsNetwork: boolean): reado
 const slowMs = 200;
 
 /** Controls nodes that run in this process. */
-export class InProcessControl implements ClusterControl {
+export class InProcessControl extends BaseControl {
   readonly #cluster: Cluster;
   readonly #http: readonly string[];
-  readonly #conditions = new Map<number, Condition>();
 
   constructor(cluster: Cluster) {
+    const http = cluster.httpAddresses;
+    super(
+      Array.from(http.keys(), (index) => index + 1),
+      cluster.network,
+    );
     this.#cluster = cluster;
-    this.#http = cluster.httpAddresses;
-  }
-
-  nodes(): readonly ControlledNode[] {
-    return this.#http.map((_, index) => {
-      const condition = this.#conditionOf(index + 1);
-      return { id: index + 1, condition, actions: availableActions(condition, true) };
-    });
+    this.#http = http;
   }
 
   http(id: number): string {
     return this.#http[id - 1] ?? '';
   }
 
-  async act(id: number, action: NodeAction): Promise<void> {
-    const condition = this.#conditionOf(id);
-    if (this.http(id) === '' || !availableActions(condition, true).includes(action))
-      throw new HighwaterError(
-        'INVALID_REQUEST',
-        `cannot ${action} node ${id}: it is ${condition}`,
-      );
-    switch (action) {
-      case 'kill':
-        await this.#cluster.kill(id);
-        this.#conditions.set(id, 'killed');
-        return;
-      case 'pause':
-        this.#cluster.pause(id);
-        this.#conditions.set(id, 'paused');
-        return;
-      case 'resume':
-        this.#cluster.resume(id);
-        this.#conditions.set(id, 'running');
-        return;
-      case 'isolate':
-        this.#cluster.isolate(id);
-        this.#conditions.set(id, 'isolated');
-        return;
-      case 'slow':
-        this.#cluster.slow(id, slowMs);
-        this.#conditions.set(id, 'slowed');
-        return;
-      case 'heal':
-        this.#cluster.heal(id);
-        this.#cluster.slow(id, 0);
-        this.#conditions.set(id, 'running');
-        return;
-      case 'restart':
-        this.#conditions.set(id, 'starting');
-        try {
-          await this.#cluster.restart(id);
-          this.#conditions.set(id, 'running');
-        } catch (caught) {
-          this.#conditions.set(id, 'killed');
-          throw caught;
-        }
-    }
+  protected isRunning(id: number): boolean {
+    return this.#cluster.isRunning(id);
   }
 
-  /** A node that failed on its own is shown as killed. */
-  #conditionOf(id: number): Condition {
-    const condition = this.#conditions.get(id) ?? 'running';
-    return condition !== 'starting' && !this.#cluster.isRunning(id) ? 'killed' : condition;
+  protected apply(id: number, action: HostAction): Promise<unknown> | void {
+    if (action === 'slow') return this.#cluster.slow(id, slowMs);
+    if (action === 'heal') this.#cluster.slow(id, 0);
+    return this.#cluster[action === 'freeze' ? 'pause' : action](id);
   }
 }
 
@@ -117,114 +142,69 @@ const slowBytesPerSecond = 64 * 1024;
  * Controls child processes with SIGKILL, SIGSTOP and the test network. Isolation only cuts peer
  * links; clients can still reach the node.
  */
-export class ProcessControl implements ClusterControl {
-  readonly #nodes: readonly ProcessNode[];
-  readonly #network: Network | undefined;
-  readonly #conditions = new Map<number, Condition>();
+export class ProcessControl extends BaseControl {
+  readonly #nodes: ReadonlyMap<number, ProcessNode>;
 
-  /** `network` is undefined if the links cannot be changed. */
-  constructor(nodes: readonly ProcessNode[], network: Network | undefined) {
-    this.#nodes = nodes;
-    this.#network = network;
-  }
-
-  nodes(): readonly ControlledNode[] {
-    return this.#nodes.map((node) => {
-      const condition = this.#conditionOf(node);
-      return {
-        id: node.id,
-        condition,
-        actions: availableActions(condition, this.#network !== undefined),
-      };
-    });
+  constructor(nodes: readonly ProcessNode[], network: Network) {
+    super(
+      nodes.map(({ id }) => id),
+      network,
+    );
+    this.#nodes = new Map(nodes.map((node) => [node.id, node]));
   }
 
   http(id: number): string {
     return this.#node(id).http;
   }
 
-  async act(id: number, action: NodeAction): Promise<void> {
+  protected isRunning(id: number): boolean {
+    return this.#node(id).isRunning;
+  }
+
+  protected apply(id: number, action: HostAction): Promise<unknown> | void {
     const node = this.#node(id);
-    const condition = this.#conditionOf(node);
-    if (!availableActions(condition, this.#network !== undefined).includes(action))
-      throw new HighwaterError(
-        'INVALID_REQUEST',
-        `cannot ${action} node ${id}: it is ${condition}`,
-      );
     switch (action) {
       case 'kill':
-        this.#conditions.set(id, 'killed');
-        await node.kill('SIGKILL');
-        return;
-      case 'pause':
-        node.pause();
-        this.#conditions.set(id, 'paused');
-        return;
+        return node.kill('SIGKILL');
+      case 'freeze':
+        return node.pause();
       case 'resume':
-        node.resume();
-        this.#conditions.set(id, 'running');
-        return;
+        return node.resume();
       case 'isolate':
-        this.#network?.cutBoth(id, 'nodes');
-        this.#conditions.set(id, 'isolated');
-        return;
+        return this.network.cutBoth(id, 'nodes');
       case 'slow':
-        this.#slow(id);
-        this.#conditions.set(id, 'slowed');
-        return;
+        return this.#slowBetween(id, 'nodes');
       case 'heal':
-        this.#heal(id);
-        this.#conditions.set(id, 'running');
-        return;
+        return this.#heal(id);
       case 'restart':
-        await this.#restart(node);
+        return this.#restart(node);
     }
   }
 
   async #restart(node: ProcessNode): Promise<void> {
-    this.#conditions.set(node.id, 'starting');
     await node.kill('SIGKILL');
     this.#heal(node.id);
     node.start();
-    try {
-      await node.ready(60_000);
-    } finally {
-      this.#conditions.set(node.id, 'running');
-    }
+    await node.ready(60_000);
   }
 
-  #slow(id: number): void {
-    for (const other of this.#others(id)) this.#slowBetween(id, other);
-  }
-
-  #slowBetween(id: number, other: number): void {
-    this.#network?.slow(id, other, slowBytesPerSecond);
-    this.#network?.slow(other, id, slowBytesPerSecond);
+  #slowBetween(id: number, other: number | 'nodes'): void {
+    this.network.slow(id, other, slowBytesPerSecond);
+    this.network.slow(other, id, slowBytesPerSecond);
   }
 
   /** Restores a node's links, except those to a peer that is itself isolated or slowed. */
   #heal(id: number): void {
-    for (const other of this.#others(id)) {
-      const condition = this.#conditions.get(other);
-      if (condition === 'isolated') continue;
-      this.#network?.heal(id, other);
-      this.#network?.heal(other, id);
+    for (const { id: other, condition } of this.nodes()) {
+      if (other === id || condition === 'isolated') continue;
+      this.network.heal(id, other);
+      this.network.heal(other, id);
       if (condition === 'slowed') this.#slowBetween(id, other);
     }
   }
 
-  #others(id: number): number[] {
-    return this.#nodes.map((node) => node.id).filter((other) => other !== id);
-  }
-
-  /** A process that exited on its own is shown as killed. */
-  #conditionOf(node: ProcessNode): Condition {
-    const condition = this.#conditions.get(node.id) ?? 'running';
-    return condition !== 'starting' && !node.isRunning ? 'killed' : condition;
-  }
-
   #node(id: number): ProcessNode {
-    const node = this.#nodes.find((candidate) => candidate.id === id);
+    const node = this.#nodes.get(id);
     if (node === undefined)
       throw new HighwaterError('UNKNOWN_BROKER', `the cluster has no node ${id}`);
     return node;

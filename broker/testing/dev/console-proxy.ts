@@ -10,7 +10,12 @@ import {
   type ServerResponse,
 } from 'node:http';
 import type { FactsResponse, LessonsResponse } from '../../../proto/console/lessons.ts';
-import type { ControlsResponse, FaultMark, NodeAction } from '../../../proto/console/messages.ts';
+import {
+  type ControlsResponse,
+  type FaultMark,
+  type NodeAction,
+  nodeActions,
+} from '../../../proto/console/messages.ts';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { RequestFields } from '../../console/request-fields.ts';
@@ -59,16 +64,6 @@ interface Backend {
 
 const maxFaults = 50;
 
-const actions: readonly NodeAction[] = [
-  'kill',
-  'pause',
-  'resume',
-  'isolate',
-  'slow',
-  'heal',
-  'restart',
-];
-
 /** Listens on loopback. Port 0 picks a free port. */
 export async function startConsoleProxy(
   control: ClusterControl,
@@ -103,10 +98,11 @@ export async function startConsoleProxy(
 }
 
 async function handleRequest(
-  { control, relay, sample, lessons, faults }: Backend,
+  backend: Backend,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
+  const { control, relay, sample, lessons, faults } = backend;
   const { headers, method } = request;
   requireLoopbackHost(headers.host);
   const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
@@ -124,11 +120,7 @@ async function handleRequest(
   }
   if (method === 'POST' && !pathname.startsWith(actionsPath)) {
     const { id, action } = parseAction(pathname);
-    if (action === 'kill' || action === 'pause') relay.failOverFrom(id);
-    const timestampMs = Date.now();
-    await control.act(id, action);
-    faults.push({ timestampMs, node: id, action });
-    faults.splice(0, faults.length - maxFaults);
+    await actOnNode(backend, id, action);
     return sendJson(response, 200, {});
   }
   if (pathname === '/api/controls')
@@ -151,6 +143,20 @@ async function handleRequest(
     return relay.forward(via === null ? undefined : Number(via), upstream, response);
   }
   sendConsoleFile(pathname, request, response);
+}
+
+async function actOnNode(
+  { control, relay, sample, faults }: Backend,
+  id: number,
+  action: NodeAction,
+): Promise<void> {
+  const timestampMs = Date.now();
+  const done = control.act(id, action);
+  if (['kill', 'kill-in-flight', 'freeze'].includes(action)) relay.failOverFrom(id);
+  const effect = sample?.onAction(action, done);
+  faults.push({ timestampMs, node: id, action, effect });
+  faults.splice(0, faults.length - maxFaults);
+  await done;
 }
 
 async function serveLessons(
@@ -188,8 +194,8 @@ function controlSample(sample: SampleTraffic, command: string): Promise<void> {
 }
 
 function parseAction(path: string): { readonly id: number; readonly action: NodeAction } {
-  const match = /^\/api\/controls\/(\d{1,3})\/([a-z]+)$/.exec(path);
-  const action = actions.find((name) => name === match?.[2]);
+  const match = /^\/api\/controls\/(\d{1,3})\/([a-z-]+)$/.exec(path);
+  const action = nodeActions.find((name) => name === match?.[2]);
   if (match === null || action === undefined)
     throw new HighwaterError('INVALID_REQUEST', `unknown node action: ${path}`);
   return { id: Number(match[1]), action };

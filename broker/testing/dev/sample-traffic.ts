@@ -4,14 +4,20 @@
  */
 import { randomUUID } from 'node:crypto';
 import { type Client, connect, type Producer } from '../../../client/index.ts';
-import type { SampleTrafficView } from '../../../proto/console/messages.ts';
+import {
+  demoTimes,
+  type FaultEffect,
+  isFault,
+  type NodeAction,
+  type SampleTrafficView,
+} from '../../../proto/console/messages.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicConfig } from '../../../proto/model/topic-config.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 
 const topic = 'sample-orders';
-/** Node 3 leads nothing, so pausing it shrinks the ISR without an election. */
+/** Node 1 leads two partitions and node 3 none, so a fault of each looks different. */
 const assignment = [
   [1, 2, 3],
   [2, 1, 3],
@@ -19,7 +25,7 @@ const assignment = [
 ];
 const partitions = assignment.length;
 const config = {
-  'replica.lag.time.max.ms': 2_000,
+  'replica.lag.time.max.ms': demoTimes.lagLimitMs,
   'segment.bytes': 8 * 1024 * 1024,
   'retention.bytes': 32 * 1024 * 1024,
 } satisfies TopicConfig;
@@ -28,60 +34,84 @@ const sendEveryMs = 10;
 const maxUnread = 50_000;
 const products = ['anchor', 'buoy', 'compass', 'lantern', 'rope'];
 
+interface WatchedFault {
+  readonly effect: FaultEffect;
+  readonly atMs: number;
+  /** When a node was next recovered. A stall that begins later is not this fault's. */
+  endedMs: number;
+  /** The first order that was sent once the fault was complete. */
+  firstOrder: number;
+}
+
 /** Compares acknowledgements with what is read back. Orders go to the partitions in rotation. */
 export class OrderLedger {
+  readonly totals = { acknowledged: 0, lost: 0, failed: 0 };
   /** Whether each order that has not been read back was acknowledged. */
   readonly #unread = new Map<number, boolean>();
-  readonly #lastRead: number[] = [];
+  readonly #lastRead = Array.from({ length: partitions }, (_, first) => first - partitions);
   readonly #lastAckMs: number[] = [];
   #nextOrder = 0;
-  #acknowledged = 0;
-  #failed = 0;
-  #longestGapMs = 0;
+  #fault: WatchedFault | undefined;
 
   /** Returns the next order to send, or undefined if too many are outstanding. */
   next(nowMs: number): number | undefined {
-    this.#longestGapMs = Math.max(
-      this.#longestGapMs,
-      nowMs - Math.min(...this.#lastAckMs.filter(Number.isFinite)),
-    );
+    for (const lastMs of this.#lastAckMs) this.#noteGap(lastMs ?? nowMs, nowMs);
     if (this.#unread.size >= maxUnread) return undefined;
     this.#unread.set(this.#nextOrder, false);
     return this.#nextOrder++;
   }
 
   onAcknowledged(order: number, nowMs: number): void {
-    this.#acknowledged++;
-    this.#longestGapMs = Math.max(
-      this.#longestGapMs,
-      nowMs - (this.#lastAckMs[order % partitions] ?? nowMs),
-    );
+    this.totals.acknowledged++;
+    this.#noteGap(this.#lastAckMs[order % partitions] ?? nowMs, nowMs);
     this.#lastAckMs[order % partitions] = nowMs;
-    if (this.#unread.has(order)) this.#unread.set(order, true);
+    if (!this.#unread.has(order)) return;
+    this.#unread.set(order, true);
+    if (order < (this.#lastRead[order % partitions] ?? 0)) this.#onSkipped(order);
   }
 
   onFailed(order: number): void {
-    this.#failed++;
+    this.totals.failed++;
     this.#unread.delete(order);
   }
 
   onRead(order: number): void {
     this.#unread.delete(order);
-    this.#lastRead[order % partitions] = order;
+    const last = this.#lastRead[order % partitions] ?? 0;
+    for (let earlier = last + partitions; earlier < order; earlier += partitions)
+      this.#onSkipped(earlier);
+    this.#lastRead[order % partitions] = Math.max(last, order);
+    const fault = this.#fault;
+    if (fault !== undefined)
+      fault.effect.isReadBack = Math.min(...this.#lastRead) >= fault.firstOrder;
+  }
+
+  /** Returns the effect of a fault that begins now, and updates it until the next fault. */
+  onFault(acks: Acks, done: Promise<unknown>, nowMs: number): FaultEffect {
+    const effect = { acks, stallMs: 0, lost: 0, isReadBack: false };
+    const fault = { effect, atMs: nowMs, endedMs: Infinity, firstOrder: Infinity };
+    const complete = () => (fault.firstOrder = this.#nextOrder);
+    done.then(complete, complete);
+    this.#fault = fault;
+    return effect;
+  }
+
+  onRecovery(nowMs: number): void {
+    if (this.#fault?.endedMs === Infinity) this.#fault.endedMs = nowMs;
   }
 
   /** An acknowledged order is lost once a later one of its partition has been read. */
-  get totals() {
-    const lost = [...this.#unread].filter(
-      ([order, isAcknowledged]) =>
-        isAcknowledged && order < (this.#lastRead[order % partitions] ?? 0),
-    ).length;
-    return {
-      acknowledged: this.#acknowledged,
-      lost,
-      failed: this.#failed,
-      longestGapMs: this.#longestGapMs,
-    };
+  #onSkipped(order: number): void {
+    if (this.#unread.get(order) !== true) return;
+    this.#unread.delete(order);
+    this.totals.lost++;
+    if (this.#fault !== undefined) this.#fault.effect.lost++;
+  }
+
+  #noteGap(fromMs: number, toMs: number): void {
+    if (this.#fault === undefined || fromMs >= this.#fault.endedMs) return;
+    const { effect, atMs } = this.#fault;
+    effect.stallMs = Math.max(effect.stallMs, toMs - Math.max(fromMs, atMs));
   }
 }
 
@@ -91,6 +121,7 @@ export class SampleTraffic {
   #running: { readonly client: Client; readonly timer: NodeJS.Timeout } | undefined;
   #ledger = new OrderLedger();
   #acks: Acks = 'all';
+  #sinceMs = 0;
   #problem = '';
 
   constructor(brokers: readonly string[]) {
@@ -101,10 +132,19 @@ export class SampleTraffic {
     return {
       topic,
       isRunning: this.#running !== undefined,
+      sinceMs: this.#sinceMs,
       acks: this.#acks,
       problem: this.#problem,
       ...this.#ledger.totals,
     };
+  }
+
+  /** `done` settles once the action is complete. Returns the effect of a fault on running traffic. */
+  onAction(action: NodeAction, done: Promise<unknown>): FaultEffect | undefined {
+    if (isFault(action))
+      return this.#running && this.#ledger.onFault(this.#acks, done, performance.now());
+    this.#ledger.onRecovery(performance.now());
+    return undefined;
   }
 
   /** Starts a run with new totals, unless one is in progress. */
@@ -144,6 +184,7 @@ export class SampleTraffic {
     const producer = client.producer({ acks, closeTimeoutMs: 1_000 });
     this.#ledger = ledger;
     this.#acks = acks;
+    this.#sinceMs = Date.now();
     this.#problem = '';
     this.#running = {
       client,

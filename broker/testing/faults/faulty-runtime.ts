@@ -14,6 +14,7 @@ import { withClientRelay } from './client-relay.ts';
 import { GatedNetwork } from './gated-network.ts';
 import { gatedRpcServer } from './gated-rpc-server.ts';
 import { InputGate } from './input-gate.ts';
+import { laggingReplication } from './lagging-replication.ts';
 
 export interface FaultInjector {
   /** Suspends the node's timers and incoming traffic, like SIGSTOP. */
@@ -46,6 +47,7 @@ export function createFaultyRuntime(
   const runtime: NodeRuntime = {
     ...base,
     network,
+    wrapStream: laggingReplication(links, config.nodeId, clock),
     fileSystem: files.fileSystem,
     createRpcServer(isReady, identify) {
       const server = base.createRpcServer(isReady, identify);

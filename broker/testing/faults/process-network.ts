@@ -9,6 +9,7 @@ import type { NodeRuntime } from '../../main/node-runtime.ts';
 import { withClientRelay } from './client-relay.ts';
 import { GatedNetwork } from './gated-network.ts';
 import { InputGate } from './input-gate.ts';
+import { laggingReplication } from './lagging-replication.ts';
 
 /** Has no HIGHWATER_ prefix, which would make it a setting. */
 const variable = 'TEST_CLUSTER_NETWORK';
@@ -108,6 +109,7 @@ export function joinParentNetwork(runtime: NodeRuntime, node: number): NodeRunti
   return {
     ...runtime,
     network: new GatedNetwork(runtime, new InputGate(), network, node),
+    wrapStream: laggingReplication(network, node, runtime.clock),
     createRpcServer: (isReady, authenticate) =>
       withClientRelay(runtime.createRpcServer(isReady, authenticate), network, node),
   };

@@ -71,7 +71,7 @@ export class Stage implements AsyncDisposable {
     this.onClose(() => cluster.close());
     this.#clusters.push(cluster);
     const proxy = await startConsoleProxy(
-      withoutFaults(new ProcessControl(processes.nodes, undefined)),
+      withoutFaults(new ProcessControl(processes.nodes, processes.network)),
       0,
     );
     this.onClose(() => proxy.close());
@@ -144,12 +144,9 @@ function withoutFaults(control: ClusterControl): ClusterControl {
   return {
     nodes: () => control.nodes().map((node) => ({ ...node, actions: [] })),
     http: (id) => control.http(id),
-    act: (id, action) =>
-      Promise.reject(
-        new HighwaterError(
-          'INVALID_REQUEST',
-          `cannot ${action} node ${id}: it belongs to a lesson; use "highwater dev" to inject faults`,
-        ),
-      ),
+    act(id, action) {
+      const message = `cannot ${action} node ${id}: it belongs to a lesson; use "highwater dev" to inject faults`;
+      throw new HighwaterError('INVALID_REQUEST', message);
+    },
   };
 }
