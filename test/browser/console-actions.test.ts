@@ -6,6 +6,7 @@ import { InProcessControl } from '../../broker/testing/dev/cluster-control.ts';
 import { type ConsoleProxy, startConsoleProxy } from '../../broker/testing/dev/console-proxy.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { nextRecord } from '../client/support/records.ts';
+import { killLeader, recover, startTraffic } from './demo-buttons.ts';
 import { act, browserPath, expectText, launch, openPage, press } from './open-browser.ts';
 
 describe.skipIf(browserPath === undefined)('web console actions', () => {
@@ -317,5 +318,13 @@ describe.skipIf(browserPath === undefined)('web console actions', () => {
     await page.goto(`${proxy.address}/#/`);
     await press(page, 'Stop traffic');
     await expectText(page, '[data-tile="lost"] .tile-value', /^0$/);
+  });
+
+  it('shows the loss at acks=leader when a leader is killed with records in flight', async () => {
+    const page = await open('');
+    await startTraffic(page, 'leader');
+    await recover(page);
+    await killLeader(page, 'Kill with records in flight', /That lost \d+ acknowledged records/);
+    await expectText(page, '[data-tile="lost"] .tile-value', /^[1-9]/);
   });
 });

@@ -109,12 +109,12 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
     await page.close();
   });
 
-  it('shows the ISR shrinking, with the event, when a follower is paused', async () => {
+  it('shows the ISR shrinking, with the event, when a follower is frozen', async () => {
     const leader = await leaderOf(client, 0);
     const follower = [1, 2, 3].find((node) => node !== leader) ?? 0;
     const { page } = await openPage(browser, front.address, desktop);
-    await page.locator(`[data-node="${follower}"] [data-action="pause"]`).click();
-    await expectText(page, `[data-node="${follower}"] .pill`, /paused/);
+    await page.locator(`[data-node="${follower}"] [data-action="freeze"]`).click();
+    await expectText(page, `[data-node="${follower}"] .pill`, /frozen/);
     await expectText(page, '[data-tile="under-replicated"] .tile-value', /[1-9]/);
     await expectText(page, '[data-partition="orders/0"] .cell-chips', new RegExp(`×${follower}`));
     await page.locator('[data-partition="orders/0"]').click();
@@ -155,13 +155,13 @@ describe.skipIf(browserPath === undefined)('web console of a three-process clust
 
   it('can be operated with only the keyboard', async () => {
     const { page } = await openPage(browser, front.address, desktop);
-    await page.locator('[data-node="3"] [data-action="pause"]').waitFor();
-    await tabTo(page, '[data-node="3"] [data-action="pause"]');
+    await page.locator('[data-node="3"] [data-action="freeze"]').waitFor();
+    await tabTo(page, '[data-node="3"] [data-action="freeze"]');
     await page.keyboard.press('Enter');
-    await expectText(page, '[data-node="3"] .pill', /paused/);
+    await expectText(page, '[data-node="3"] .pill', /frozen/);
     await tabTo(page, '[data-node="3"] [data-action="resume"]');
     await page.keyboard.press('Space');
-    await expectText(page, '[data-node="3"] .pill', /^(?!.*paused)/);
+    await expectText(page, '[data-node="3"] .pill', /^(?!.*frozen)/);
     await tabTo(page, '[data-partition="orders/0"] a');
     await page.keyboard.press('ArrowDown');
     await page.keyboard.press('Enter');

@@ -3,15 +3,17 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { Kafka, logLevel } from 'kafkajs';
-import type { Browser, Page } from 'playwright-core';
+import type { Browser } from 'playwright-core';
 import { expect } from 'vitest';
 import { defaultBrokers } from '../../client/cli/default-brokers.ts';
 import { builtCommand } from '../support/built-command.ts';
 import { readProjectFile, root } from '../support/repository.ts';
+import { killLeader, recover, shrinkIsr, startTraffic } from './demo-buttons.ts';
 import { type RunningDev, startDev } from './dev-process.ts';
-import { expectText, openPage, press } from './open-browser.ts';
+import { expectText, openPage, saveScreenshot } from './open-browser.ts';
 
 const run = promisify(execFile);
+const screen = { width: 1366, height: 800 };
 const readme = readProjectFile('README.md');
 
 /** The benchmark and the lessons do not use the running cluster, and take minutes. */
@@ -37,7 +39,7 @@ export async function followReadme(
 ): Promise<void> {
   const dev = await startDev(directory, startArguments());
   try {
-    const { page, errors } = await openPage(browser, dev.consoleUrl, { width: 1440, height: 1000 });
+    const { page, errors } = await openPage(browser, dev.consoleUrl, screen);
     const buttons = [...(readme.split('Run the tests')[0] ?? '').matchAll(/\*\*(.+?)\*\*/g)].map(
       ([, name]) => name,
     );
@@ -46,13 +48,17 @@ export async function followReadme(
       'Shrink the ISR',
       'Recover all nodes',
       'Kill the leader',
+      'Kill with records in flight',
     ]);
     await startTraffic(page);
-    await shrinkAndRecover(page);
-    await press(page, 'Kill the leader');
-    await expectText(page, '.panel-events', /Leader elected: [^:]*the leader was lost/);
+    await shrinkIsr(page);
+    await recover(page);
+    await killLeader(page, 'Kill the leader', /Nothing was lost, because acks=all/);
+    const events = await page.locator('.panel-events .event').nth(2).boundingBox();
+    expect((events?.y ?? Infinity) + (events?.height ?? 0)).toBeLessThan(screen.height);
+    await saveScreenshot(page, 'readme-failover');
     await page
-      .getByRole('img', { name: /^Produce latency.*node \d paused.*node \d killed/ })
+      .getByRole('img', { name: /^Produce latency.*node \d lagging, .* stall.*node \d killed/ })
       .waitFor();
     await runSections(dev, directory, isSkipped);
     await expectText(page, '[data-tile="lost"] .tile-value', /^0$/);
@@ -61,36 +67,6 @@ export async function followReadme(
   } finally {
     expect(await dev.interrupt()).toBe(0);
   }
-}
-
-export async function startTraffic(page: Page): Promise<void> {
-  await press(page, 'Start sample traffic');
-  await expectText(page, '[data-tile="acknowledged"] .tile-value', /[1-9]/);
-}
-
-/** Presses "Shrink the ISR", expects a new event with its cause in the partition's history, and recovers. */
-export async function shrinkAndRecover(page: Page): Promise<void> {
-  const row = page.locator('[data-partition="sample-orders/0"]');
-  const shrinks = page.locator('.event', {
-    hasText: /ISR shrank.*node \d (was fenced|has fallen behind)/,
-  });
-  const waitForFullIsr = () =>
-    expectText(page, '[data-tile="under-replicated"] .tile-value', /^0$/);
-  await waitForFullIsr();
-  await row.click();
-  await expectText(page, '.events', 'Broker');
-  const before = await shrinks.locator('time').allTextContents();
-  await page.goBack();
-  await press(page, 'Shrink the ISR');
-  await row.click();
-  await expect
-    .poll(async () =>
-      (await shrinks.locator('time').allTextContents()).filter((time) => !before.includes(time)),
-    )
-    .not.toEqual([]);
-  await page.goBack();
-  await press(page, 'Recover all nodes');
-  await waitForFullIsr();
 }
 
 /** Runs the shell blocks, the TypeScript snippet and a Kafka client against a running cluster. */

@@ -13,6 +13,7 @@ import { defaultScenario, parseScenario } from '../../proto/console/lab-scenario
 import { packagePath, packageVersion } from '../../proto/runtime/node/package-files.ts';
 import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
+import { settle } from './lab-page.ts';
 import {
   browserPath,
   expectText,
@@ -25,13 +26,6 @@ import {
 
 const laptop = { width: 1366, height: 800 };
 const empty = defaultScenario(packageVersion());
-
-/** Waits until the lab is paused and has done everything that it was asked to. */
-async function settle(page: Page): Promise<void> {
-  await page
-    .locator('main[aria-busy="false"] .player-toggle', { hasText: 'Play' })
-    .waitFor({ timeout: 60_000 });
-}
 
 async function perform(page: Page, ...buttons: string[]): Promise<void> {
   for (const name of buttons) {

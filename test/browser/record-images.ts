@@ -1,15 +1,18 @@
 /**
- * Regenerates the README's images from a real cluster: the overview after a failover, and the
- * replay of the failover lesson as an animated PNG. Run it with `npm run docs:images`.
+ * Regenerates the README's images: a failover in the lab as an animated PNG, and the overview of a
+ * real cluster after a failover. Run it with `npm run docs:images`.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
 import { chromium, type Page } from 'playwright-core';
+import { encodeScenario } from '../../client/console/lab/core/scenarios.ts';
+import { defaultScenario } from '../../proto/console/lab-scenario.ts';
+import { packageVersion } from '../../proto/runtime/node/package-files.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { root } from '../support/repository.ts';
 import { startDev } from './dev-process.ts';
-import { runLesson, stepThrough } from './lesson-page.ts';
+import { settle } from './lab-page.ts';
 
 interface Frame {
   readonly png: Buffer;
@@ -26,12 +29,11 @@ const browser = await chromium.launch({
 });
 try {
   const page = await browser.newPage({
-    viewport: { width: 1280, height: 852 },
+    viewport: { width: 1366, height: 800 },
     colorScheme: 'light',
   });
-  await page.goto(dev.consoleUrl);
   writeFileSync(join(images, 'failover.png'), animate(await recordFailover(page)));
-  await page.setViewportSize({ width: 1440, height: 1060 });
+  await page.setViewportSize({ width: 1440, height: 1100 });
   await page.goto(dev.consoleUrl);
   await killLeader(page);
   await page.screenshot({ path: join(images, 'overview.png') });
@@ -42,26 +44,28 @@ try {
 }
 
 async function recordFailover(page: Page): Promise<Frame[]> {
-  const outcome = await runLesson(page, 'failover');
-  if (outcome !== 'holds')
-    throw new Error(`the failover lesson ended as ${outcome}; run this again`);
+  const actions = [
+    { kind: 'send', atMs: 0 },
+    { kind: 'send', atMs: 20 },
+  ] as const;
+  const scenario = encodeScenario({ ...defaultScenario(packageVersion()), actions, endMs: 100 });
+  await page.goto(`${dev.consoleUrl}/console/lab.html#scenario=${scenario}`);
+  await settle(page);
   const frames: Frame[] = [];
-  await stepThrough(page, async ({ text }) => {
-    // These steps change nothing in the picture.
-    if (
-      /^(The leader crashes|The kernel|The old leader|The ISR shrinks|Node \d is back)/.test(text)
-    )
-      return;
-    await page.evaluate(
-      'scrollBy(0, document.querySelector(".verdict").getBoundingClientRect().bottom + 4)',
-    );
-    await page.mouse.move(0, 0);
-    await page.evaluate('document.activeElement.blur()');
-    frames.push({
-      png: await page.screenshot(),
-      durationMs: 1_000 + Math.min(1_500, text.length * 10),
-    });
-  });
+  const step = async (button: string, count: number, durationMs: number): Promise<void> => {
+    for (let left = count; left > 0; left--) {
+      await page.getByRole('button', { name: button, exact: true }).dispatchEvent('click');
+      await settle(page);
+      frames.push({ png: await page.screenshot(), durationMs });
+    }
+  };
+  await step('Send a record', 1, 600);
+  await step('Next message', 5, 900);
+  await step('Crash', 1, 1_500);
+  await step('Next event', 3, 2_000);
+  await step('Send a record', 1, 600);
+  await step('Next message', 4, 900);
+  await step('Next event', 1, 3_000);
   return frames;
 }
 

@@ -2,14 +2,13 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { lessons } from '../../broker/tools/demo/lesson-table.ts';
+import { killLeader, recover, shrinkIsr, startTraffic } from '../browser/demo-buttons.ts';
 import { startDev } from '../browser/dev-process.ts';
 import {
   followReadme,
   runSections,
-  shrinkAndRecover,
   startArguments,
   startsOwnCluster,
-  startTraffic,
 } from '../browser/follow-readme.ts';
 import { rawNarration, runLesson, stepThrough } from '../browser/lesson-page.ts';
 import { browserPath, launch, openPage, saveScreenshot } from '../browser/open-browser.ts';
@@ -54,10 +53,28 @@ describe.skipIf(browserPath === undefined)("a new user's first steps", () => {
     }
   });
 
-  it('shows the event of "Shrink the ISR" ten times out of ten', async () => {
+  it('shows a lagging follower and no election for ten presses of "Shrink the ISR"', async () => {
     const { page } = await openConsole();
     await startTraffic(page);
-    for (let round = 0; round < 10; round++) await shrinkAndRecover(page);
+    for (let round = 0; round < 10; round++) {
+      await shrinkIsr(page);
+      await recover(page);
+    }
+  });
+
+  it.each([
+    ['Kill the leader', 'all', /Nothing was lost, because acks=all/],
+    ['Kill the leader', 'leader', /Nothing was lost this time|That lost \d+ acknowledged/],
+    ['Kill with records in flight', 'all', /Nothing was lost, because acks=all/],
+    ['Kill with records in flight', 'leader', /That lost \d+ acknowledged records/],
+  ] as const)('explains ten presses of "%s" at acks=%s', async (button, acks, story) => {
+    const { page } = await openConsole();
+    await startTraffic(page, acks);
+    for (let round = 0; round < 10; round++) {
+      await killLeader(page, button, story);
+      await recover(page);
+    }
+    await saveScreenshot(page, `ten-presses-${button.length}-${acks}`, true);
   });
 
   it.each(lessons.map(({ name }) => name))(

@@ -1,7 +1,8 @@
 /** Each replica has a lane: thick while it led, thin while it was in the ISR, otherwise dotted. */
+
+import { spanStyle } from '../core/offset-scale.ts';
 import type { LeadershipPeriod } from '../core/partition-history.ts';
 import type { Parent } from './layout.tsx';
-import { spanStyle } from './replica-bars.tsx';
 
 interface Props extends Parent {
   readonly replicas: readonly number[];

@@ -1,5 +1,6 @@
 /** A live chart of the last few minutes, on which the cluster's faults are marked. */
-import type { NodeAction } from '../../../proto/console/messages.ts';
+import { isFault } from '../../../proto/console/messages.ts';
+import { faultLabel } from '../core/fault-story.ts';
 import { formatKnown } from '../core/format.ts';
 import { windowMs } from '../core/time-window.ts';
 import { store } from '../store.ts';
@@ -14,16 +15,6 @@ interface ChartProps<Sample> {
   /** The y axis always extends to at least this value. */
   readonly minRange: number;
 }
-
-const actionMarks: Readonly<Record<NodeAction, readonly [ChartMark['kind'], string]>> = {
-  kill: ['fault', 'killed'],
-  pause: ['fault', 'paused'],
-  isolate: ['fault', 'isolated'],
-  slow: ['fault', 'slowed'],
-  resume: ['recovery', 'resumed'],
-  heal: ['recovery', 'healed'],
-  restart: ['recovery', 'restarted'],
-};
 
 export function LineChart<Sample extends { readonly timestampMs: number }>({
   samples,
@@ -58,8 +49,9 @@ function faultMarks(): ChartMark[] {
         kind: 'fault',
         label: `${subject} fenced`,
       }));
-  return faults.map(({ timestampMs, node, action }) => {
-    const [kind, verb] = actionMarks[action];
-    return { atMs: timestampMs, kind, label: `node ${node} ${verb}` };
-  });
+  return faults.map((mark) => ({
+    atMs: mark.timestampMs,
+    kind: isFault(mark.action) ? 'fault' : 'recovery',
+    label: faultLabel(mark),
+  }));
 }

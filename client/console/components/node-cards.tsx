@@ -8,10 +8,14 @@ import { store } from '../store.ts';
 import { Pill, Problem, type Tone } from './layout.tsx';
 import { isReporting } from './replica-bars.tsx';
 
-const actionLabels: Readonly<Record<NodeAction, readonly [label: string, title: string]>> = {
+/** Only the sample traffic's panel offers `kill-in-flight`. */
+const actionLabels: Readonly<
+  Record<Exclude<NodeAction, 'kill-in-flight'>, readonly [label: string, title: string]>
+> = {
   kill: ['Kill', 'Terminate the node immediately, as in a crash'],
-  pause: ['Pause', 'Freeze the node, as in a long garbage collection pause'],
+  freeze: ['Freeze', 'Suspend the node, as in a long garbage collection pause'],
   resume: ['Resume', 'Unfreeze the node'],
+  lag: ['Lag', 'Delay the records that the node receives as a follower'],
   isolate: ['Isolate', 'Disconnect the node from the other nodes'],
   slow: ['Slow', "Throttle the node's network traffic"],
   heal: ['Heal', "Restore the node's network"],
@@ -53,22 +57,24 @@ function NodeCard({ node }: { readonly node: NodeRow }) {
           ` · ${formatBytes(stats.residentBytes)} · loop ${formatDuration(stats.loopDelayUs / 1_000)}`}
       </p>
       <div class="buttons">
-        {actions.map((action) => {
-          const [label, title] = actionLabels[action];
-          return (
-            <button
-              key={action}
-              type="button"
-              title={title}
-              aria-label={`${label} node ${id}`}
-              data-action={action}
-              disabled={isBusy}
-              onClick={() => run(() => controlNode(id, action))}
-            >
-              {label}
-            </button>
-          );
-        })}
+        {actions
+          .filter((action) => action !== 'kill-in-flight')
+          .map((action) => {
+            const [label, title] = actionLabels[action];
+            return (
+              <button
+                key={action}
+                type="button"
+                title={title}
+                aria-label={`${label} node ${id}`}
+                data-action={action}
+                disabled={isBusy}
+                onClick={() => run(() => controlNode(id, action))}
+              >
+                {label}
+              </button>
+            );
+          })}
       </div>
       <Problem text={error} />
     </li>
@@ -84,7 +90,7 @@ export function NodePill({ node }: { readonly node: NodeRow }) {
 function nodeStatus(node: NodeRow): readonly [label: string, tone: Tone] {
   const condition = store.controls.nodes.find(({ id }) => id === node.id)?.condition ?? 'running';
   if (condition !== 'running')
-    return [condition, condition === 'slowed' || condition === 'starting' ? 'warn' : 'bad'];
+    return [condition, ['lagging', 'slowed', 'starting'].includes(condition) ? 'warn' : 'bad'];
   if (node.state === 'fenced') return ['fenced', 'bad'];
   if (node.statsAgeMs !== null && node.statsAgeMs > 1_500)
     return [`silent for ${formatDuration(node.statsAgeMs)}`, 'warn'];
@@ -102,7 +108,7 @@ function nodeStatus(node: NodeRow): readonly [label: string, tone: Tone] {
 export function formatRoles({ id, voter, state, rack }: NodeRow): string {
   const labels = { active: 'active controller', voter: 'standby controller', learner: 'learner' };
   const condition = store.controls.nodes.find((node) => node.id === id)?.condition ?? 'running';
-  const isDown = state === 'fenced' || ['killed', 'paused', 'starting'].includes(condition);
+  const isDown = state === 'fenced' || ['killed', 'frozen', 'starting'].includes(condition);
   const controller = voter && (store.isHealthKnown && !isDown ? labels[voter] : 'controller');
   return [state !== 'controller' && 'broker', controller, rack && `rack ${rack}`]
     .filter(Boolean)

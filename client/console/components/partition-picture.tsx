@@ -1,22 +1,21 @@
 /**
  * Draws one moment of a partition: each replica's log coloured by leader epoch, what the producer
- * has been told, and the election if there is one.
+ * has been told, and the election if there is one. The lab, the lessons and the console all use it.
  */
-import type { ReplicaState } from '../../../proto/console/lessons.ts';
-import { type Column, DataTable } from '../components/data-table.tsx';
-import { type Parent, Pill } from '../components/layout.tsx';
-import { spanStyle } from '../components/replica-bars.tsx';
+
 import { formatCount, plural } from '../core/format.ts';
 import { withoutLost } from '../core/lost-records.ts';
-import { type OffsetScale, scalePosition } from '../core/offset-scale.ts';
+import { type OffsetScale, scalePosition, spanStyle } from '../core/offset-scale.ts';
 import { replicaRole, roleLabels } from '../core/partition-health.ts';
 import {
   epochRanges,
   type PartitionScene,
   type ReplicaScene,
   type ShownCandidate,
-  sceneScale,
+  type ShownLog,
 } from '../core/replay.ts';
+import { type Column, DataTable } from './data-table.tsx';
+import { type Parent, Pill } from './layout.tsx';
 
 interface Props {
   readonly scene: PartitionScene;
@@ -28,19 +27,14 @@ const epochColors = 4;
 const maxCells = 40;
 const maxNamedCells = 20;
 
+/** `isCompact` is set if other partitions are drawn too. */
 export function PartitionPicture({
   scene,
-  isWhole,
+  scale,
   isCompact,
-}: {
-  /** Set if other partitions are drawn too. */
-  readonly isCompact: boolean;
-  readonly scene: PartitionScene;
-  readonly isWhole: boolean;
-}) {
+}: Props & { readonly isCompact: boolean }) {
   const { name, caption, state, election } = scene;
   const { leader, leaderEpoch, isr, minInsyncReplicas } = state;
-  const scale = sceneScale(scene, isWhole);
   const isBelowMinimum = isr.length < minInsyncReplicas;
   const isrTone = isBelowMinimum ? 'bad' : isr.length < state.replicas.length ? 'warn' : 'good';
   return (
@@ -79,7 +73,9 @@ function formatIsr(isr: readonly number[]): string {
 }
 
 export function isSilentWhen(condition: ReplicaScene['condition']): boolean {
-  return ['killed', 'powered off', 'stopped', 'frozen', 'starting'].includes(condition);
+  return ['killed', 'powered off', 'stopped', 'frozen', 'starting', 'not reporting'].includes(
+    condition,
+  );
 }
 
 /** A replica's role as the controllers see it, and whether it wrongly believes that it leads. */
@@ -93,8 +89,6 @@ export function standingOf({ state }: PartitionScene, { node, condition, log }: 
 function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: ReplicaScene }) {
   const { node, condition, log, truncation } = replica;
   const { role, isSilent, isDeposed } = standingOf(scene, replica);
-  const span = (from: number, to: number) => spanOf(scale, from, to);
-  const isNamed = scene.recordName !== undefined && scale.to - scale.from <= maxNamedCells;
   return (
     <div class="log-row" data-replica={node} data-end={log?.logEnd}>
       <div class="log-name">
@@ -110,27 +104,7 @@ function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: Repli
           {isDeposed ? 'still believes it leads' : roleLabels[role]}
         </span>
       </div>
-      <Lane scale={scale} kind={`lane-${role}${isSilent ? ' lane-silent' : ''}`}>
-        {log && (
-          <>
-            {epochRanges(log).map(({ epoch, from, to }) => (
-              <i
-                key={epoch}
-                class={`epoch epoch-${epoch % epochColors}`}
-                data-epoch={epoch}
-                style={span(from, to)}
-              >
-                {!isNamed && <span>epoch {epoch}</span>}
-              </i>
-            ))}
-            <i class="bar-uncommitted" style={span(log.watermark, log.logEnd)} />
-            <i class="bar-unstored" style={span(log.storedEnd, log.logEnd)} />
-            <i class="bar-watermark" style={{ left: span(log.watermark, 0).left }} />
-            {isNamed && <RecordNames scene={scene} scale={scale} log={log} />}
-          </>
-        )}
-        {truncation && <i class="bar-truncated" style={span(truncation.from, truncation.to)} />}
-      </Lane>
+      <LogLane {...{ scene, scale, replica }} />
       <div class="log-offsets">
         {log && (
           <span>
@@ -151,7 +125,40 @@ function ReplicaRow({ scene, scale, replica }: Props & { readonly replica: Repli
   );
 }
 
-function RecordNames({ scene, scale, log }: Props & { readonly log: ReplicaState }) {
+export function LogLane({ scene, scale, replica }: Props & { readonly replica: ReplicaScene }) {
+  const { log, truncation } = replica;
+  const { role, isSilent } = standingOf(scene, replica);
+  const span = (from: number, to: number) => spanOf(scale, from, to);
+  const isNamed = scene.recordName !== undefined && scale.to - scale.from <= maxNamedCells;
+  return (
+    <Lane scale={scale} kind={`lane-${role}${isSilent ? ' lane-silent' : ''}`}>
+      {log && (
+        <>
+          {log.epochs.length === 0 && (
+            <i class="epoch-1" style={span(log.logStart ?? 0, log.logEnd)} />
+          )}
+          {epochRanges(log).map(({ epoch, from, to }) => (
+            <i
+              key={epoch}
+              class={`epoch epoch-${epoch % epochColors}`}
+              data-epoch={epoch}
+              style={span(from, to)}
+            >
+              {!isNamed && <span>epoch {epoch}</span>}
+            </i>
+          ))}
+          <i class="bar-uncommitted" style={span(log.watermark, log.logEnd)} />
+          <i class="bar-unstored" style={span(log.storedEnd, log.logEnd)} />
+          <i class="bar-watermark" style={{ left: span(log.watermark, 0).left }} />
+          {isNamed && <RecordNames scene={scene} scale={scale} log={log} />}
+        </>
+      )}
+      {truncation && <i class="bar-truncated" style={span(truncation.from, truncation.to)} />}
+    </Lane>
+  );
+}
+
+function RecordNames({ scene, scale, log }: Props & { readonly log: ShownLog }) {
   return epochRanges(log).flatMap(({ epoch, from, to }) => {
     const first = Math.max(from, Math.ceil(scale.from));
     return Array.from({ length: to - first }, (_, index) => first + index).map((offset) => (
@@ -307,19 +314,28 @@ function ElectionCard({
   );
 }
 
-export function PictureLegend({ scenes }: { readonly scenes: readonly PartitionScene[] }) {
-  const logs = scenes.flatMap(({ replicas }) => replicas.flatMap(({ log }) => log ?? []));
+const recordedKeys = [
+  ['bar-truncated', 'truncated'],
+  ['bar-acknowledged', 'acknowledged'],
+  ['bar-lost', 'acknowledged, but lost'],
+];
+
+/** Without `scenes`, it has only the keys that apply to a running cluster. */
+export function PictureLegend({
+  scenes,
+  children,
+}: Parent & { readonly scenes?: readonly PartitionScene[] }) {
+  const logs = (scenes ?? []).flatMap(({ replicas }) => replicas.flatMap(({ log }) => log ?? []));
   const epochs = [...new Set(logs.flatMap(epochRanges).map(({ epoch }) => epoch))]
     .sort((a, b) => a - b)
     .slice(-epochColors);
   const keys = [
     ...epochs.map((epoch) => [`epoch-${epoch % epochColors}`, `written in epoch ${epoch}`]),
+    ...(scenes ? [] : [['epoch-1', 'committed']]),
     ['key-uncommitted', 'above its watermark'],
     ['key-unstored', 'in memory only'],
     ['key-line', 'high watermark'],
-    ['bar-truncated', 'truncated'],
-    ['bar-acknowledged', 'acknowledged'],
-    ['bar-lost', 'acknowledged, but lost'],
+    ...(scenes ? recordedKeys : []),
   ];
   return (
     <p class="legend">
@@ -329,6 +345,7 @@ export function PictureLegend({ scenes }: { readonly scenes: readonly PartitionS
           {label}
         </span>
       ))}
+      {children}
     </p>
   );
 }

@@ -13,7 +13,8 @@ import { href, queryValue } from '../route.ts';
 import { store } from '../store.ts';
 import { currentFilter, Filter, Toggle } from './forms.tsx';
 import { Empty, Panel, type Parent } from './layout.tsx';
-import { Legend, nextScale, ReplicaBars, roleLabel } from './replica-bars.tsx';
+import { PictureLegend } from './partition-picture.tsx';
+import { ReplicaBars, roleLabel } from './replica-bars.tsx';
 
 const overscanRows = 4;
 const phone = matchMedia('(max-width: 700px)');
@@ -90,7 +91,9 @@ export function PartitionTable({
           </Empty>
         )}
       </div>
-      <Legend />
+      <PictureLegend>
+        <span>★ leader · × out of sync · ~ eligible leader</span>
+      </PictureLegend>
     </Panel>
   );
 }
@@ -155,7 +158,7 @@ function Row({
         ))}
       </span>
       <span class="cell-bars" role="cell">
-        <ReplicaBars view={view} scale={nextScale(view)} />
+        <ReplicaBars view={view} />
       </span>
       <span class="cell-number" role="cell">
         {progress ? formatCount(progress.logEnd) : '–'}

@@ -1,18 +1,16 @@
-/**
- * Draws the tail of a partition's log as one bar per replica on a shared offset scale. Each bar has
- * three segments: stored below the high watermark, stored above it, and only in memory (hatched). A
- * vertical line marks the high watermark.
- */
+/** Turns a running cluster's partitions into the pictures that the lessons and the lab draw. */
 import type { PartitionView } from '../core/cluster-state.ts';
 import { formatCount, plural } from '../core/format.ts';
-import { chooseScale, type OffsetScale, scalePosition } from '../core/offset-scale.ts';
+import { chooseScale, type OffsetScale } from '../core/offset-scale.ts';
 import {
   partitionProgress,
   recordsBehind,
   replicaRole,
   roleLabels,
 } from '../core/partition-health.ts';
+import type { PartitionScene, ReplicaScene } from '../core/replay.ts';
 import { store } from '../store.ts';
+import { LogLane } from './partition-picture.tsx';
 
 /** Chooses the scale for a partition, and remembers it so that it changes smoothly. */
 export function nextScale(view: PartitionView): OffsetScale {
@@ -21,58 +19,44 @@ export function nextScale(view: PartitionView): OffsetScale {
   return scale;
 }
 
-export function ReplicaBars({
-  view,
-  scale,
-}: {
-  readonly view: PartitionView;
-  readonly scale: OffsetScale;
-}) {
-  const watermark = partitionProgress(view)?.watermark ?? 0;
-  return (
-    <div class="gap" role="img" aria-label={ariaLabel(view)}>
-      {view.row.replicas.map((node) => {
-        const { logStart = 0, storedEnd = 0, logEnd = 0 } = view.replicas.get(node) ?? {};
-        const safeEnd = Math.min(storedEnd, watermark);
-        const span = (from: number, to: number) =>
-          spanStyle(scalePosition(scale, Math.max(logStart, from)), scalePosition(scale, to));
-        return (
-          <div
-            key={node}
-            class={`lane lane-${replicaRole(view, node)}${isReporting(node) ? '' : ' lane-silent'}`}
-          >
-            <i class="bar-safe" style={span(logStart, safeEnd)} />
-            <i class="bar-stored" style={span(safeEnd, storedEnd)} />
-            <i class="bar-appended" style={span(storedEnd, logEnd)} />
-          </div>
-        );
-      })}
-      <div class="gap-line" style={{ left: percent(scalePosition(scale, watermark)) }} />
-    </div>
-  );
+export function liveScene(view: PartitionView): PartitionScene {
+  return {
+    name: view.key,
+    caption: '',
+    state: view.row,
+    replicas: view.row.replicas.map((node) => liveReplica(view, node)),
+    acknowledged: undefined,
+    lost: [],
+    election: undefined,
+    maxLogEnd: 0,
+  };
 }
 
-export function Legend() {
+/** Nodes do not report where their epochs begin, so a live log has a single colour. */
+function liveReplica({ replicas }: PartitionView, node: number): ReplicaScene {
+  const injected = store.controls.nodes.find(({ id }) => id === node)?.condition ?? 'running';
+  const log = replicas.get(node);
+  return {
+    node,
+    condition: injected === 'running' && !isReporting(node) ? 'not reporting' : injected,
+    log: log && {
+      ...log,
+      leadingEpoch: log.leadingEpoch < 0 ? null : log.leadingEpoch,
+      epochs: [],
+    },
+    truncation: undefined,
+  };
+}
+
+/** The tail of each replica's log, small enough for a row of a table. */
+export function ReplicaBars({ view }: { readonly view: PartitionView }) {
+  const [scene, scale] = [liveScene(view), nextScale(view)];
   return (
-    <p class="legend">
-      <span class="key">
-        <i class="key-safe" />
-        committed
-      </span>
-      <span class="key">
-        <i class="key-stored" />
-        stored, not yet committed
-      </span>
-      <span class="key">
-        <i class="key-appended" />
-        in memory only
-      </span>
-      <span class="key">
-        <i class="key-line" />
-        high watermark
-      </span>
-      <span>★ leader · × out of sync · ~ eligible leader</span>
-    </p>
+    <div class="small-logs" role="img" aria-label={ariaLabel(view)}>
+      {scene.replicas.map((replica) => (
+        <LogLane key={replica.node} {...{ scene, scale, replica }} />
+      ))}
+    </div>
   );
 }
 
@@ -83,15 +67,6 @@ export function isReporting(node: number): boolean {
 
 export function roleLabel(view: PartitionView, node: number): string {
   return `${store.isHealthKnown ? '' : 'was '}${roleLabels[replicaRole(view, node)]}`;
-}
-
-/** Positions an element between two fractions of its parent's width. */
-export function spanStyle(from: number, to: number) {
-  return { left: percent(from), width: percent(Math.max(0, to - from)) };
-}
-
-function percent(fraction: number): string {
-  return `${(fraction * 100).toFixed(2)}%`;
 }
 
 function ariaLabel(view: PartitionView): string {

@@ -1,6 +1,7 @@
 /** A chart of series over time, with labelled marks. The first line is filled, the second dashed. */
 import { useEffect, useRef } from 'preact/hooks';
 import UPlot from 'uplot';
+import { assignRows } from '../core/label-rows.ts';
 
 export interface ChartLine {
   readonly name: string;
@@ -72,7 +73,7 @@ export function TimeChart(props: Props) {
     rangeMs[1],
     minRange,
     lines[0]?.points.length,
-    marks.map(({ atMs }) => atMs).join(),
+    marks.map(({ atMs, label }) => atMs + label).join(),
   ]);
   const marked = marks
     .filter(({ atMs, label }) => label !== '' && atMs >= rangeMs[0])
@@ -159,35 +160,45 @@ function widen([fromMs, toMs]: Props['rangeMs']): [number, number] {
   return [fromMs, Math.max(toMs, fromMs + 1_000)];
 }
 
-/** Labels take turns on this many rows, so that close ones do not overlap. */
-const labelRows = 5;
+const labelRows = 7;
 
+/** Draws the lines first, so that none crosses out a label. */
 function drawMarks(plot: UPlot, marks: readonly ChartMark[]): void {
   const { ctx, bbox } = plot;
   const scale = UPlot.pxRatio;
-  let row = 0;
+  const [gap, end] = [5 * scale, bbox.left + bbox.width];
   ctx.save();
   ctx.font = `600 ${11 * scale}px system-ui`;
   ctx.textBaseline = 'top';
-  for (const { atMs, kind, label } of marks) {
-    const x = Math.round(plot.valToPos(atMs, 'x', true));
-    if (!(x >= bbox.left && x <= bbox.left + bbox.width + 1)) continue;
-    const top = bbox.top + (label === '' ? 0 : (row++ % labelRows) * 14 * scale);
-    ctx.fillStyle = ctx.strokeStyle = color(markColors[kind])();
-    ctx.lineWidth = scale;
-    ctx.setLineDash(kind === 'now' ? [] : [4 * scale, 3 * scale]);
+  ctx.textAlign = 'left';
+  const shown = marks.flatMap((mark) => {
+    const x = Math.round(plot.valToPos(mark.atMs, 'x', true));
+    const width = mark.label === '' ? 0 : ctx.measureText(mark.label).width + 2 * gap;
+    const left = Math.max(bbox.left, x + width < end ? x : x - width);
+    return x >= bbox.left && x <= end + 1 ? [{ ...mark, x, left, right: left + width }] : [];
+  });
+  const labelled = shown.filter(({ label }) => label !== '');
+  const rows = new Map(assignRows(labelled, labelRows).map((row, at) => [labelled[at], row]));
+  const topOf = (mark: (typeof shown)[number]) => bbox.top + (rows.get(mark) ?? 0) * 14 * scale;
+  ctx.lineWidth = scale;
+  for (const mark of shown) {
+    ctx.strokeStyle = color(markColors[mark.kind])();
+    ctx.setLineDash(mark.kind === 'now' ? [] : [4 * scale, 3 * scale]);
     ctx.beginPath();
-    ctx.moveTo(x, top);
-    ctx.lineTo(x, bbox.top + bbox.height);
+    ctx.moveTo(mark.x, topOf(mark));
+    ctx.lineTo(mark.x, bbox.top + bbox.height);
     ctx.stroke();
-    const fitsRight = x + ctx.measureText(label).width < bbox.left + bbox.width;
-    const textX = x + (fitsRight ? 5 : -5) * scale;
-    ctx.textAlign = fitsRight ? 'left' : 'right';
-    ctx.setLineDash([]);
-    ctx.lineWidth = 3 * scale;
-    ctx.strokeStyle = color('--surface')();
-    ctx.strokeText(label, textX, top);
-    ctx.fillText(label, textX, top);
+  }
+  for (const mark of shown.filter((each) => rows.get(each) !== undefined)) {
+    ctx.fillStyle = color('--surface', 'dd')();
+    ctx.fillRect(
+      mark.left + gap / 2,
+      topOf(mark) - scale,
+      mark.right - mark.left - gap,
+      13 * scale,
+    );
+    ctx.fillStyle = color(markColors[mark.kind])();
+    ctx.fillText(mark.label, mark.left + gap, topOf(mark));
   }
   ctx.restore();
 }

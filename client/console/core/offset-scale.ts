@@ -1,6 +1,6 @@
 /**
  * Chooses the offset range of the replica bars: just wide enough to span the slowest in-sync
- * replica and the log end. Out-of-sync replicas may be far behind and are clamped to the edge.
+ * replica and the log end. An out-of-sync replica is included too, unless it is far behind.
  */
 import type { PartitionView } from './cluster-state.ts';
 
@@ -12,6 +12,7 @@ export interface OffsetScale {
 }
 
 const minWidth = 20;
+const maxShownLag = 400;
 
 /** Keeps `previousWidth` while it is suitable, so that the bars do not jump between updates. */
 export function chooseScale(view: PartitionView, previousWidth: number | undefined): OffsetScale {
@@ -24,6 +25,10 @@ export function chooseScale(view: PartitionView, previousWidth: number | undefin
     if (!isInSync && view.row.leader !== null) continue;
     to = Math.max(to, replica.logEnd);
     low = Math.min(low, replica.storedEnd, replica.watermark);
+  }
+  for (const node of view.row.replicas) {
+    const end = view.replicas.get(node)?.storedEnd ?? to;
+    if (to - end <= maxShownLag) low = Math.min(low, end);
   }
   const needed = niceCeiling(Math.max(minWidth, (to - Math.min(low, to)) * 1.25));
   const width =
@@ -43,4 +48,10 @@ export function niceCeiling(value: number): number {
   const power = 10 ** Math.floor(Math.log10(value));
   for (const step of [1, 2, 5, 10]) if (step * power >= value) return step * power;
   return 10 * power;
+}
+
+/** Positions an element between two fractions of its parent's width. */
+export function spanStyle(from: number, to: number) {
+  const percent = (fraction: number): string => `${(fraction * 100).toFixed(2)}%`;
+  return { left: percent(from), width: percent(Math.max(0, to - from)) };
 }

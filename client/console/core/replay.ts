@@ -17,16 +17,24 @@ import type {
   ReplicaState,
   Truncation,
 } from '../../../proto/console/lessons.ts';
+import type { ControlledNode } from '../../../proto/console/messages.ts';
 import { countUntil, latestAt } from './moments.ts';
 import type { OffsetScale } from './offset-scale.ts';
 import { Traffic } from './traffic.ts';
+
+type ShownFields = 'leader' | 'leaderEpoch' | 'replicas' | 'isr' | 'elr' | 'minInsyncReplicas';
+
+export type ShownLog = Pick<
+  ReplicaState,
+  'leadingEpoch' | 'logEnd' | 'storedEnd' | 'watermark' | 'epochs'
+> & { readonly logStart?: number };
 
 /** One partition at one moment. */
 export interface PartitionScene {
   /** The partition's name, after that of its cluster if there are several. */
   readonly name: string;
   readonly caption: string;
-  readonly state: PartitionState;
+  readonly state: Pick<PartitionState, ShownFields> & { readonly cluster?: string };
   readonly replicas: readonly ReplicaScene[];
   readonly acknowledged: Pick<FactOf<'acknowledgements'>, 'count' | 'ranges'> | undefined;
   /** The records that the audit will find missing, once a later leader has been elected without them. */
@@ -48,9 +56,9 @@ export interface ShownCandidate extends Candidate {
 
 export interface ReplicaScene {
   readonly node: number;
-  readonly condition: NodeCondition['condition'];
+  readonly condition: NodeCondition['condition'] | ControlledNode['condition'] | 'not reporting';
   /** Its latest report. */
-  readonly log: ReplicaState | undefined;
+  readonly log: ShownLog | undefined;
   /** Its latest truncation in this chapter. */
   readonly truncation: Truncation | undefined;
 }
@@ -279,7 +287,7 @@ export function sceneScale({ replicas, maxLogEnd }: PartitionScene, isWhole: boo
 export function epochRanges({
   epochs,
   logEnd,
-}: ReplicaState): { epoch: number; from: number; to: number }[] {
+}: ShownLog): { epoch: number; from: number; to: number }[] {
   return epochs
     .map(([epoch, from], index) => ({
       epoch,

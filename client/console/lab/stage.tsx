@@ -1,11 +1,11 @@
 /** The lab at the playhead: the network, the logs, the totals, the events and the playback controls. */
 import { useState } from 'preact/hooks';
 import { Panel, Tile } from '../components/layout.tsx';
+import { PartitionPicture, PictureLegend } from '../components/partition-picture.tsx';
 import { formatCount } from '../core/format.ts';
 import { countUntil, latestAt } from '../core/moments.ts';
-import type { PartitionScene } from '../core/replay.ts';
+import { type PartitionScene, sceneScale } from '../core/replay.ts';
 import { NetworkPicture, partyName, type Target } from '../lessons/network-picture.tsx';
-import { PartitionPicture, PictureLegend } from '../lessons/partition-picture.tsx';
 import { formatElapsed, Scrubber, useKeys } from '../lessons/player.tsx';
 import { Story } from '../lessons/story.tsx';
 import { ClusterActions, type SessionProps, TargetControls } from './controls.tsx';
@@ -57,7 +57,7 @@ export function Stage({ session, canAct }: StageProps) {
             <div class="pictures" data-compact="true">
               <PartitionPicture
                 scene={{ ...scene, caption: 'the copies of the log' }}
-                isWhole={false}
+                scale={sceneScale(scene, false)}
                 isCompact
               />
             </div>

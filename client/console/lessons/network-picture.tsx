@@ -1,6 +1,7 @@
 /** Draws one moment of a cluster: its parties, the links between them, and the messages on those. */
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { LinkState, Message, Party } from '../../../proto/console/lessons.ts';
+import { isSilentWhen, standingOf } from '../components/partition-picture.tsx';
 import { formatDuration } from '../core/format.ts';
 import {
   type Box,
@@ -12,7 +13,6 @@ import {
 } from '../core/network-layout.ts';
 import { roleLabels } from '../core/partition-health.ts';
 import type { NetworkScene, PartitionScene } from '../core/replay.ts';
-import { isSilentWhen, standingOf } from './partition-picture.tsx';
 
 /** A party, or its link to `other`. */
 export interface Target {

@@ -2,8 +2,8 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { NarrationStyle } from '../../../proto/console/lessons.ts';
 import { LeadershipStrip } from '../components/leadership-strip.tsx';
-import { spanStyle } from '../components/replica-bars.tsx';
 import { formatCount } from '../core/format.ts';
+import { spanStyle } from '../core/offset-scale.ts';
 import { nameOf, type PartitionScene, playbackRate, type Replay } from '../core/replay.ts';
 
 export interface Position {

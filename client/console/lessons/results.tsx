@@ -11,10 +11,10 @@ import {
 } from '../../../proto/console/lessons.ts';
 import { type Column, DataTable } from '../components/data-table.tsx';
 import { Panel, Tile } from '../components/layout.tsx';
-import { spanStyle } from '../components/replica-bars.tsx';
 import { type ChartLine, type ChartMark, TimeChart } from '../components/time-chart.tsx';
 import { formatCompact, formatCount, formatDuration, plural } from '../core/format.ts';
 import { type LostRange, lostRanges } from '../core/lost-records.ts';
+import { spanStyle } from '../core/offset-scale.ts';
 import { byName, nameOf, type Replay } from '../core/replay.ts';
 import type { Position } from './player.tsx';
 

@@ -1,9 +1,15 @@
 /** One run of a lesson. It follows the run while that is live, and then becomes its replay. */
 import { useState } from 'preact/hooks';
 import { Panel } from '../components/layout.tsx';
-import { type NetworkScene, nameOf, type PartitionScene, type Replay } from '../core/replay.ts';
+import { PartitionPicture, PictureLegend } from '../components/partition-picture.tsx';
+import {
+  type NetworkScene,
+  nameOf,
+  type PartitionScene,
+  type Replay,
+  sceneScale,
+} from '../core/replay.ts';
 import { NetworkPicture } from './network-picture.tsx';
-import { PartitionPicture, PictureLegend } from './partition-picture.tsx';
 import { Player, usePlayback } from './player.tsx';
 import {
   Charts,
@@ -101,7 +107,7 @@ function Pictures({
           <PartitionPicture
             key={scene.name}
             scene={scene}
-            isWhole={isWhole}
+            scale={sceneScale(scene, isWhole)}
             isCompact={scenes.length > 1}
           />
         ))}

@@ -58,8 +58,7 @@ export function OverviewPage() {
           <WithGuideLink text={text} />
         </p>
       ))}
-      {controls.sample && <SampleTraffic sample={controls.sample} />}
-      <NodeCards />
+      {controls.sample ? <SampleTraffic sample={controls.sample} /> : <NodeCards />}
       <div class="split">
         <PartitionTable partitions={queryValue('internal') === '' ? partitions : cluster.ordered}>
           <Toggle name="internal" label="Internal" />
@@ -70,6 +69,8 @@ export function OverviewPage() {
           </Panel>
         </div>
       </div>
+      {/* In a demo, the events matter more than the nodes, and must fit on the first screen. */}
+      {controls.sample && <NodeCards />}
       <div class="charts">
         <LineChart
           title="Throughput"

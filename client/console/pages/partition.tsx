@@ -4,22 +4,12 @@ import { EventList } from '../components/event-list.tsx';
 import { Empty, HealthPill, Page, Panel, Tile } from '../components/layout.tsx';
 import { LeadershipStrip } from '../components/leadership-strip.tsx';
 import { LineChart } from '../components/line-chart.tsx';
-import {
-  isReporting,
-  Legend,
-  nextScale,
-  ReplicaBars,
-  roleLabel,
-} from '../components/replica-bars.tsx';
+import { PartitionPicture, PictureLegend } from '../components/partition-picture.tsx';
+import { liveScene, nextScale } from '../components/replica-bars.tsx';
 import type { PartitionView } from '../core/cluster-state.ts';
 import { mayAffect } from '../core/event-groups.ts';
 import { formatCompact, formatCount } from '../core/format.ts';
-import {
-  partitionHealth,
-  partitionProgress,
-  recordsBehind,
-  uncommittedCount,
-} from '../core/partition-health.ts';
+import { partitionHealth, partitionProgress, uncommittedCount } from '../core/partition-health.ts';
 import { windowLabels, windowMs } from '../core/time-window.ts';
 import { href } from '../route.ts';
 import { store } from '../store.ts';
@@ -55,8 +45,10 @@ export function PartitionPage({
     >
       <Facts view={view} />
       <Panel title="Replica progress">
-        <LabelledBars view={view} />
-        <Legend />
+        <div class="pictures" data-stale={!store.isHealthKnown}>
+          <PartitionPicture scene={liveScene(view)} scale={nextScale(view)} isCompact={false} />
+        </div>
+        <PictureLegend />
       </Panel>
       <div class="charts">
         <Panel title="Leader and ISR history">
@@ -103,37 +95,6 @@ function Facts({ view }: Props) {
         note={`${formatCount(uncommittedCount(view))} uncommitted`}
       />
     </dl>
-  );
-}
-
-function LabelledBars({ view }: Props) {
-  const scale = nextScale(view);
-  const lag = (node: number): string => {
-    const replica = view.replicas.get(node);
-    if (replica === undefined) return 'no log yet';
-    if (node === view.row.leader) return `log ends at ${formatCount(replica.logEnd)}`;
-    const behind = recordsBehind(view, node);
-    return behind > 0 ? `${formatCount(behind)} behind` : 'caught up';
-  };
-  return (
-    <>
-      <div class="gap-box" data-stale={!store.isHealthKnown}>
-        <div class="gap-names">
-          {view.row.replicas.map((node) => (
-            <div key={node} class="gap-name" data-replica={node}>
-              <b>Node {node}</b>
-              <span class="muted">{roleLabel(view, node)}</span>
-              <span class="muted">{isReporting(node) ? lag(node) : 'not reporting'}</span>
-            </div>
-          ))}
-        </div>
-        <ReplicaBars view={view} scale={scale} />
-      </div>
-      <div class="gap-scale" aria-hidden="true">
-        <span>{formatCount(scale.from)}</span>
-        <span>offset {formatCount(scale.to)}</span>
-      </div>
-    </>
   );
 }
 
