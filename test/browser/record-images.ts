@@ -1,6 +1,6 @@
 /**
- * Regenerates the README's images: a failover in the lab as an animated PNG, and the overview of a
- * real cluster after a failover. Run it with `npm run docs:images`.
+ * Regenerates the docs' images: a failover in the lab as an animated PNG, and a real cluster's
+ * overview and partition after a fault. Run it with `npm run docs:images`.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +13,7 @@ import { scratch } from '../proto/runtime/node/scratch.ts';
 import { root } from '../support/repository.ts';
 import { startDev } from './dev-process.ts';
 import { settle } from './lab-page.ts';
+import { press } from './open-browser.ts';
 
 interface Frame {
   readonly png: Buffer;
@@ -31,12 +32,21 @@ try {
   const page = await browser.newPage({
     viewport: { width: 1366, height: 800 },
     colorScheme: 'light',
+    // Messages are then drawn in the middle of their links.
+    reducedMotion: 'reduce',
   });
   writeFileSync(join(images, 'failover.png'), animate(await recordFailover(page)));
   await page.setViewportSize({ width: 1440, height: 1100 });
   await page.goto(dev.consoleUrl);
   await killLeader(page);
   await page.screenshot({ path: join(images, 'overview.png') });
+  await page.setViewportSize({ width: 1440, height: 900 });
+  await press(page, 'Recover all nodes');
+  await press(page, 'Shrink the ISR');
+  await page.locator('[data-partition="sample-orders/0"]').click();
+  await page.getByText('has fallen behind').first().waitFor();
+  await page.getByText(/slowest replica 1\d\d/).waitFor();
+  await page.screenshot({ path: join(images, 'partition.png') });
 } finally {
   await browser.close();
   await dev.interrupt();
@@ -52,20 +62,30 @@ async function recordFailover(page: Page): Promise<Frame[]> {
   await page.goto(`${dev.consoleUrl}/console/lab.html#scenario=${scenario}`);
   await settle(page);
   const frames: Frame[] = [];
-  const step = async (button: string, count: number, durationMs: number): Promise<void> => {
-    for (let left = count; left > 0; left--) {
+  // Leaves out the settings and the player.
+  const clip = { x: 328, y: 44, width: 1038, height: 648 };
+  /** Presses the button until the explanation matches, and keeps that frame. */
+  const step = async (button: string, explanation: RegExp, durationMs: number): Promise<void> => {
+    for (let presses = 0; presses < 50; presses++) {
       await page.getByRole('button', { name: button, exact: true }).dispatchEvent('click');
       await settle(page);
-      frames.push({ png: await page.screenshot(), durationMs });
+      if (explanation.test(await page.locator('.lab-why').innerText()))
+        return void frames.push({ png: await page.screenshot({ clip }), durationMs });
     }
+    throw new Error(`the lab never explained ${explanation}`);
   };
-  await step('Send a record', 1, 600);
-  await step('Next message', 5, 900);
-  await step('Crash', 1, 1_500);
-  await step('Next event', 3, 2_000);
-  await step('Send a record', 1, 600);
-  await step('Next message', 4, 900);
-  await step('Next event', 1, 3_000);
+  const write = async (name: string): Promise<void> => {
+    await step('Send a record', new RegExp(`sends record ${name}`), 900);
+    await step('Next message', new RegExp(`copies record ${name}`), 900);
+    await step('Next message', /has stored/, 900);
+    await step('Next event', new RegExp(`Record ${name} is acknowledged`), 1_500);
+  };
+  await write('C');
+  await step('Crash', /crashes/, 1_500);
+  await step('Next event', /The ISR shrinks/, 2_000);
+  await step('Next message', /for the election/, 1_500);
+  await step('Next event', /is elected/, 2_500);
+  await write('D');
   return frames;
 }
 
