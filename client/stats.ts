@@ -16,7 +16,7 @@ export interface ClientCounters {
   recordsHandled: number;
   /** Handler calls that retried a failed record. */
   handlerRetries: number;
-  /** Records written to a dead-letter topic. */
+  /** Records that consumers wrote to a dead-letter topic. Brokers write those of queues. */
   deadLetters: number;
 }
 

@@ -300,7 +300,9 @@ export class QueueWorker<Item = ReadRecord> implements AsyncIterable<Job<Item>>,
     const message = `Attempt ${attempt} of ${maxAttempts} failed for ${job.place}: ${reason}`;
     const fields = { ...job.fields, attempt, err };
     log.debug(message, fields);
-    log.warnPeriodically('HIGHWATER_JOB_FAILED', message, fields);
+    if (attempt < maxAttempts && !isPermanent(err))
+      log.warnPeriodically('HIGHWATER_JOB_FAILED', message, fields);
+    else log.warnPeriodically('HIGHWATER_JOB_DEAD', `${message}. It will not be retried.`, fields);
     this.#settle(acquisition, { type: isPermanent(err) ? 'reject' : 'release', reason, stack });
   }
 

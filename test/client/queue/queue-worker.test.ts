@@ -36,6 +36,22 @@ describe('QueueWorker.run', () => {
     expect(errors.sort()).toEqual(['Error: busy', 'NonRetriableError: no address']);
   });
 
+  it('warns about a dead job even if it has just warned about a failed attempt', async () => {
+    const q = await startQueue({ attempts: 3 });
+    await q.send('broken');
+    const warnings: string[] = [];
+    const ignore = (): void => undefined;
+    const warn = (_: object, message: string): void => void warnings.push(message);
+    const logger = { debug: ignore, info: ignore, warn };
+    const client = await q.run(openClient(q.clientRuntime(), { brokers: q.addresses, logger }));
+    void client.queue('mail').run(() => Promise.reject(new Error('busy')));
+    await q.drained();
+    expect(warnings).toEqual([
+      expect.stringMatching(/^Attempt 1 of 3 failed.*busy$/),
+      expect.stringMatching(/^Attempt 3 of 3 failed.*busy\. It will not be retried\.$/),
+    ]);
+  });
+
   it('renews the locks of slow jobs, and returns those beyond its concurrency', {
     tags: 'slow',
   }, async () => {
