@@ -203,7 +203,7 @@ export interface Totals extends Timed<'totals'> {
   /** The producer was told that they failed. */
   readonly failed: number;
   readonly read: number;
-  /** They were acknowledged, and a later leader lacks them. */
+  /** They were acknowledged, and a later leader lacks them, or every replica does. */
   readonly lost: number;
 }
 

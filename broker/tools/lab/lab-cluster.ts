@@ -165,8 +165,12 @@ export class LabCluster {
 
   #actOnNode(action: NodeAction, node: number): void {
     const losesStorage = action === 'wipe' || (action === 'cut-power' && this.#hasSkippedFlushes);
-    if (this.#machines[node - 1]?.act(action) && losesStorage && node <= this.#scenario.brokers)
+    const machine = this.#machines[node - 1];
+    // The ledger must know of the cause before it sees the empty log.
+    const isRunning = machine?.node.state !== 'down';
+    if (losesStorage && (isRunning || action === 'wipe') && node <= this.#scenario.brokers)
       this.#ledger.onStorageLost(node);
+    machine?.act(action);
   }
 
   #configure(settings: Partial<LabSettings>): void {

@@ -15,6 +15,10 @@ import { formatNames, partitionName } from './records.ts';
 /** A record at its place in the log. Its epoch tells it from another that later takes the same offset. */
 export type Placed = AcknowledgedRecord & { readonly offset: number; readonly leaderEpoch: number };
 
+function holds({ logEnd, epochs }: ReplicaState, { offset, leaderEpoch }: Placed): boolean {
+  return offset < logEnd && epochs.findLast(([, from]) => from <= offset)?.[0] === leaderEpoch;
+}
+
 export class Ledger {
   /** The first broken guarantee. */
   violation: string | undefined;
@@ -24,6 +28,10 @@ export class Ledger {
   readonly #acknowledged: Placed[] = [];
   readonly #read = new Map<string, Placed>();
   readonly #leaders = new Map<number, number>();
+  /** The latest log of each replica. */
+  readonly #logs = new Map<number, ReplicaState>();
+  /** The latest high watermark of each epoch's leader. */
+  readonly #watermarks = new Map<number, number>();
   /** The nodes that have ever lost storage. Some may have caught up since, so this errs towards silence. */
   readonly #losers = new Set<number>();
   #lost: readonly Placed[] = [];
@@ -68,8 +76,13 @@ export class Ledger {
     if (fact.kind === 'election' && fact.candidates.length === 0) this.#wasForced = true;
     if (fact.kind === 'partition')
       this.#lowestMinIsr = Math.min(this.#lowestMinIsr, fact.minInsyncReplicas);
-    if (fact.kind !== 'replica' || fact.leadingEpoch === null) return;
-    const { leadingEpoch: epoch, node } = fact;
+    if (fact.kind !== 'replica') return;
+    const { leadingEpoch: epoch, node, logEnd, watermark } = fact;
+    const hasShrunk = logEnd < (this.#logs.get(node)?.logEnd ?? 0);
+    this.#logs.set(node, fact);
+    if (hasShrunk) this.#audit();
+    if (epoch === null) return;
+    this.#watermarks.set(epoch, watermark);
     const leader = this.#leaders.get(epoch) ?? node;
     if (leader !== node)
       this.violation ??= `${formatNodes([leader, node])} have both led epoch ${epoch}`;
@@ -79,11 +92,16 @@ export class Ledger {
     this.#audit();
   }
 
-  #isMissing({ offset, leaderEpoch }: Placed): boolean {
-    if (this.#takeover === undefined) return false;
-    const { leadingEpoch, logEnd, epochs } = this.#takeover;
-    if (leaderEpoch >= (leadingEpoch ?? 0)) return false;
-    return offset >= logEnd || epochs.findLast(([, from]) => from <= offset)?.[0] !== leaderEpoch;
+  #isMissing(record: Placed): boolean {
+    return (
+      this.#isPassedOver(record) || ![...this.#logs.values()].some((log) => holds(log, record))
+    );
+  }
+
+  /** Whether a later leader has taken over without the record. */
+  #isPassedOver(record: Placed): boolean {
+    const log = this.#takeover;
+    return log !== undefined && record.leaderEpoch < (log.leadingEpoch ?? 0) && !holds(log, record);
   }
 
   #audit(): void {
@@ -109,21 +127,29 @@ export class Ledger {
         // With one copy, it is acks=leader by another name.
         (acks === 'semi-sync' && this.#replicas > 1 && this.#losers.size < copies['semi-sync']),
     );
-    if (broken !== undefined && !this.#wasForced)
-      this.violation ??= `record ${broken.value} had the guarantee of acks=${broken.acks}, but the leader of epoch ${this.#takeover?.leadingEpoch} lacks it`;
+    if (broken === undefined || this.#wasForced) return;
+    const who = this.#isPassedOver(broken)
+      ? `the leader of epoch ${this.#takeover?.leadingEpoch}`
+      : 'every replica';
+    this.violation ??= `record ${broken.value} had the guarantee of acks=${broken.acks}, but ${who} lacks it`;
   }
 
   #tellLoss(records: readonly Placed[]): void {
     const levels = [...new Set(records.map(({ acks }) => `acks=${acks}`))].join(' and ');
     const names = formatNames(records.map(({ value }) => value));
     const [are, them] = records.length === 1 ? ['is', 'it'] : ['are', 'them'];
-    const cause = records.every(({ acks }) => acks === 'leader')
+    const where = records.every((record) => this.#isPassedOver(record))
+      ? `The new leader, node ${this.#takeover?.node}, does not have ${them}.`
+      : `No replica has ${them} any more.`;
+    const wasUncopied = ({ acks, offset, leaderEpoch }: Placed): boolean =>
+      acks === 'leader' && offset >= (this.#watermarks.get(leaderEpoch) ?? 0);
+    const cause = records.every(wasUncopied)
       ? `At acks=leader, the old leader answered without waiting for a follower to copy ${them}.`
-      : 'That takes the loss of several disks, or a forced election.';
+      : 'That takes wiped disks, power cuts with flush=os, or a forced election.';
     this.#journal.tell([
       'loss',
       `${capitalize(names)} ${are} lost, although acknowledged at ${levels}.`,
-      `The new leader, node ${this.#takeover?.node}, does not have ${them}. ${cause} The producer was told that all was well, so it will not send ${them} again.`,
+      `${where} ${cause} The producer was told that all was well, so it will not send ${them} again.`,
     ]);
   }
 

@@ -28,6 +28,7 @@ const flushMs = 0.5;
 export class Machine {
   readonly node: VirtualNode;
   readonly #context: MachineContext;
+  readonly #wipeEffect: string;
   #watched: { readonly running: RunningNode; readonly states: NodeStates } | undefined;
   #condition: NodeCondition['condition'] = 'running';
   #isPoweredOff = false;
@@ -35,6 +36,10 @@ export class Machine {
 
   constructor(context: MachineContext, id: number, settings: ReadonlyMap<string, string>) {
     this.#context = context;
+    this.#wipeEffect =
+      settings.get('roles') === 'controller'
+        ? 'It has forgotten its votes, so it cannot vote until an operator replaces it, which the lab does not offer. Without two intact controllers, the leader and the ISR cannot change. If all three are wiped, they form a new cluster that has no topic, and the picture keeps the last state of the old one.'
+        : 'Once it is restarted, it copies the log from the leader. A record is lost if no other replica has it.';
     this.node = new VirtualNode(context.world, context.rpc, {
       id,
       settings,
@@ -59,14 +64,13 @@ export class Machine {
       recorder.onReport(id, { timeMs: world.time.now(), states, event });
   }
 
-  /** Returns false if the action does not apply to the node in its present state. */
-  act(action: NodeAction): boolean {
+  act(action: NodeAction): void {
     const { node } = this;
     const sentence = this.#describe(action);
     if (sentence === undefined) {
-      const text = `Nothing happens, because node ${node.id} is ${this.#condition}.`;
-      this.#context.journal.tell(['step', text]);
-      return false;
+      const state = this.#condition === 'slow disk' ? 'running' : this.#condition;
+      const text = `Nothing happens, because node ${node.id} is ${node.state === 'stopping' ? 'shutting down' : state}.`;
+      return this.#context.journal.tell(['step', text]);
     }
     this.#context.journal.tell(sentence);
     if (action !== 'freeze' && action !== 'resume')
@@ -78,7 +82,6 @@ export class Machine {
     else if (action === 'wipe') this.#wipe();
     else if (node.state === 'down') node.start();
     else node.restart();
-    return true;
   }
 
   slowDisk(extraMs: number): void {
@@ -126,7 +129,7 @@ export class Machine {
       case 'resume':
         return when(state === 'paused', ['repair', `Node ${id} is allowed to run again.`]);
       case 'wipe':
-        return ['fault', `Node ${id} is switched off, and gets an empty disk.`];
+        return ['fault', `Node ${id} is switched off, and gets an empty disk.`, this.#wipeEffect];
       case 'restart':
         if (state === 'down') return ['repair', `Node ${id} is started again.`];
         return when(state === 'up' && running !== undefined, [

@@ -32,9 +32,9 @@ export function labelOf(names: readonly string[]): string {
   return names.length > 1 ? `${names[0]}–${names.at(-1)}` : (names[0] ?? '');
 }
 
-/** Such as "record A", "records A and B" or "12 records, from A to L". */
+/** Such as "record A", "records A and B" or "12 records (A to L)". */
 export function formatNames(names: readonly string[]): string {
   if (names.length > 4)
-    return `${formatCount(names.length)} records, from ${names[0]} to ${names.at(-1)}`;
+    return `${formatCount(names.length)} records (${names[0]} to ${names.at(-1)})`;
   return `${names.length === 1 ? 'record' : 'records'} ${formatList(names)}`;
 }

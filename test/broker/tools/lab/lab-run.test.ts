@@ -50,6 +50,24 @@ describe('a run of the lab', () => {
     expect(copies.map(({ id }) => dropped.has(id))).toEqual([true, true]);
   });
 
+  it.each(['all', 'leader'] as const)(
+    'counts a record at acks=%s as lost once its last copy is wiped, without an election',
+    async (acks) => {
+      const wipes = [4, 5, 6, 1, 2, 3].map(
+        (node, index) => ({ kind: 'wipe', node, atMs: 100 + index }) as const,
+      );
+      const actions: TimedAction[] = [{ kind: 'send', atMs: 0 }, ...wipes];
+      const player = await play({ settings: { ...settings, acks }, actions }, 200);
+      expect(player.all('totals').find(({ lost }) => lost > 0)).toMatchObject({
+        atMs: 105,
+        lost: 1,
+      });
+      expect(player.all('narration').at(-1)?.why).toMatch(
+        /^No replica has it any more\. That takes wiped disks/,
+      );
+    },
+  );
+
   it('replays what a user did live, in any steps, and with or without heartbeats', async () => {
     const live = await Player.open({ actions: [{ kind: 'crash', node: 2, atMs: 2_000 }] });
     const actions: TimedAction[] = [];

@@ -5,7 +5,10 @@ import { Ledger } from '../../../../broker/tools/lab/ledger.ts';
 const about = { atMs: 0, cluster: '', partition: 'orders/0' };
 const record = { atMs: 0, offset: 0, leaderEpoch: 1, value: 'A' };
 
-/** A partition with three replicas and a min ISR of 2. `lead` makes a node lead with an empty log. */
+/**
+ * A partition with three replicas and a min ISR of 2, whose leader has the record. `lead` makes a node lead,
+ * by default with an empty log.
+ */
 function createLedger() {
   const ledger = new Ledger(new Journal(Date.now, () => undefined), 3);
   const sets = { replicas: [1, 2, 3], isr: [1, 2, 3], elr: [], minInsyncReplicas: 2 };
@@ -17,10 +20,10 @@ function createLedger() {
     leaderEpoch: 1,
     partitionEpoch: 1,
   });
-  const log = { isrSize: 3, logEnd: 0, storedEnd: 0, watermark: 0, epochs: [] };
-  const lead = (node: number, leadingEpoch: number): void =>
-    ledger.observe({ kind: 'replica', ...about, ...log, node, leadingEpoch });
-  lead(1, 1);
+  const log = { isrSize: 3, storedEnd: 0, watermark: 0, epochs: [[1, 0]] } as const;
+  const lead = (node: number, leadingEpoch: number, logEnd = 0): void =>
+    ledger.observe({ kind: 'replica', ...about, ...log, node, leadingEpoch, logEnd });
+  lead(1, 1, 1);
   return { ledger, lead };
 }
 
@@ -50,6 +53,14 @@ describe("the lab's safety checks", () => {
     lead(2, 2);
     ledger.onAcknowledged({ ...record, acks: 'all' });
     expect(ledger.violation).toMatch('record A had the guarantee of acks=all');
+  });
+
+  it('fail if the last copy of a record vanishes although no storage was lost', () => {
+    const { ledger, lead } = createLedger();
+    ledger.onAcknowledged({ ...record, acks: 'all' });
+    expect(ledger.violation).toBeUndefined();
+    lead(1, 1, 0);
+    expect(ledger.violation).toMatch('but every replica lacks it');
   });
 
   it('fail if a record that was read is gone', () => {
