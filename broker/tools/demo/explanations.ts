@@ -23,7 +23,7 @@ export function explainEvent(node: number, { name, fields }: LoggedEvent): strin
     case 'controller-elected':
       return `A majority of the controllers has voted for it in term ${fields['term']}. They all have the metadata, so any of them can take over. No record passes through a controller.`;
     case 'broker-fenced':
-      return `Its last heartbeat arrived ${formatMs(Number(fields['silentMs'] ?? 0))} ago. A refused connection shows at once that a process is gone, while silence must last for a whole session. A fenced broker may neither lead nor be in the ISR.`;
+      return `${explainFence(fields['silentMs'])} A fenced broker may neither lead nor be in the ISR.`;
     case 'broker-unfenced':
       return `${subject} sends heartbeats again, and has the current metadata. It rejoins the ISR only once it has also copied the records that it missed.`;
     case 'broker-registered':
@@ -45,19 +45,27 @@ export function explainEvent(node: number, { name, fields }: LoggedEvent): strin
   }
 }
 
+function explainFence(silentMs: string | undefined): string {
+  if (silentMs === undefined)
+    return 'It has asked to be fenced, so nobody had to wait for a timeout.';
+  return `Its last heartbeat arrived ${formatMs(Number(silentMs))} ago. A refused connection shows at once that a process is gone, while silence must last for a whole session.`;
+}
+
 function explainIsrChange(fields: LoggedEvent['fields']): string {
   const [before, isr] = [parseNodes(fields['before']), parseNodes(fields['isr'])];
   const removed = before.filter((node) => !isr.includes(node));
   if (isr.length === 0)
     return 'No replica is left that is both alive and in sync, so nothing can be written or read.';
   const effect = `From now on, a write at acks=all and the high watermark wait for ${formatNodes(isr)}.`;
+  if (before.length === 0)
+    return `The ISR starts again from the winner of the election. Other replicas join once their logs match it. ${effect}`;
   if (removed.length === 0)
     return `The follower has stored every record below the high watermark, so it could take over without a loss. ${effect}`;
   const behindMs = fields[`behindMs.${removed[0]}`];
   const cause =
     behindMs === undefined
       ? `The ISR has only replicas that could take over, and ${formatNodes(removed)} cannot.`
-      : `The leader had waited for ${formatNodes(removed)} for ${formatMs(Number(behindMs))}, which is more than the lag limit, and asked the controller to remove it.`;
+      : `The leader had waited for ${formatNodes(removed)} for ${formatMs(Number(behindMs))}, which is more than the lag limit, and asked the controller to remove ${removed.length === 1 ? 'it' : 'them'}.`;
   return `${cause} ${effect}`;
 }
 

@@ -169,7 +169,7 @@ export function parseElection(
   const explanation =
     name === 'unclean-election'
       ? 'The election is unclean: the winner may lack acknowledged records.'
-      : explainWinner(leader, candidates) + explainLateReports(late);
+      : explainWinner(leader, candidates, reasonOf(event) === 'planned') + explainLateReports(late);
   return { leader, leaderEpoch: Number(fields['leaderEpoch']), candidates, explanation };
 }
 
@@ -178,7 +178,11 @@ export function compareCandidates(a: Candidate, b: Candidate): number {
   return b.verifiedEpoch - a.verifiedEpoch || b.storedEnd - a.storedEnd;
 }
 
-function explainWinner(leader: number, candidates: readonly Candidate[]): string {
+function explainWinner(
+  leader: number,
+  candidates: readonly Candidate[],
+  isPlanned: boolean,
+): string {
   const winner = candidates.find(({ node }) => node === leader);
   const [rival] = candidates
     .filter(({ node, isSuspect }) => node !== leader && !isSuspect)
@@ -191,7 +195,8 @@ function explainWinner(leader: number, candidates: readonly Candidate[]): string
     return `Its log is the most recent: it reached epoch ${winner.verifiedEpoch}, and node ${rival.node} only epoch ${rival.verifiedEpoch}.`;
   if (winner.storedEnd > rival.storedEnd)
     return `Its log is the longest: it ends at offset ${formatCount(winner.storedEnd)}, and that of node ${rival.node} at ${formatCount(rival.storedEnd)}.`;
-  return `Its log is as long as that of node ${rival.node}, and a tie goes to the node that is earlier in the replica list.`;
+  const favourite = isPlanned ? 'was chosen to take over' : 'is earlier in the replica list';
+  return `Its log is as long as that of node ${rival.node}, and a tie goes to the node that ${favourite}.`;
 }
 
 function explainLateReports(nodes: readonly number[]): string {

@@ -33,7 +33,7 @@ function ActionButton(props: SessionProps & { label: string; hint: string; actio
 
 const acksHints: Readonly<Record<LabSettings['acks'], string>> = {
   leader: 'A record is acknowledged once the leader has it.',
-  'semi-sync': 'A record is acknowledged once a follower has it too.',
+  'semi-sync': 'A record is acknowledged once a majority of the replicas has it.',
   all: 'A record is acknowledged once every in-sync replica has it.',
 };
 

@@ -36,6 +36,24 @@ describe('narration of events', () => {
     expect(parseElection(event)).toMatchObject({ leader: 3, leaderEpoch: 5, explanation });
   });
 
+  it('says that a tie in a planned election goes to the successor', () => {
+    const fields = { leader: '2', leaderEpoch: '2', reports: '1: epoch 1 end 7, 2: epoch 1 end 7' };
+    expect(
+      parseElection(controllerEvent('leader-elected', 'planned', fields))?.explanation,
+    ).toMatch('a tie goes to the node that was chosen to take over');
+  });
+
+  it('does not explain a clean shutdown by missing heartbeats', () => {
+    const event = controllerEvent('broker-fenced', 'controlled shutdown', {});
+    expect(describeEvent(4, event)?.[2]).toMatch(/^It has asked to be fenced/);
+  });
+
+  it('does not say that the winner of an election has caught up with a leader', () => {
+    const fields = { before: '', isr: '1', elr: '' };
+    const event = controllerEvent('isr-changed', 'an unclean election chose the leader', fields);
+    expect(describeEvent(4, event)?.[2]).toMatch(/^The ISR starts again from the winner/);
+  });
+
   it('says that a report which the controller did not count arrived after the decision', () => {
     const fields = { leader: '1', leaderEpoch: '2', reports: '1: epoch 1 end 741' };
     const event = controllerEvent('leader-elected', 'leader-lost', fields);
