@@ -1,4 +1,5 @@
 /** The challenges that end the course. Each is judged by what happened, however the reader brought it about. */
+import { latestAt } from '../../core/moments.ts';
 import { type Challenge, script } from './course.ts';
 import { Evidence } from './evidence.ts';
 
@@ -50,9 +51,13 @@ const loseARecord: Challenge = {
   judge(facts) {
     const run = new Evidence(facts);
     const lost = run.all('audit').flatMap((audit) => audit.lost);
-    const writes = run.writes().filter(({ acks }) => acks === 'all');
-    const firstLeaders = new Map(writes.toReversed().map(({ label, to }) => [label, to]));
-    const resent = writes.find(({ label, to }) => firstLeaders.get(label) !== to);
+    // Records that were sent one by one may be sent again together.
+    const writes = run
+      .writes()
+      .filter(({ acks }) => acks === 'all')
+      .flatMap(({ records = [], to, atMs }) => records.map(({ name }) => ({ name, to, atMs })));
+    const firstLeaders = new Map(writes.toReversed().map(({ name, to }) => [name, to]));
+    const resent = writes.find(({ name, to }) => firstLeaders.get(name) !== to);
     const hasSurvived =
       resent !== undefined &&
       run.totalsAt().acknowledged > run.totalsAt(resent.atMs).acknowledged &&
@@ -102,18 +107,25 @@ const withoutControllers: Challenge = {
   script: script([]),
   judge(facts) {
     const run = new Evidence(facts);
-    const members = run.all('members');
+    const [members, nodes, states] = [run.all('members'), run.all('node'), run.all('partition')];
+    // A controller that is frozen does not know that it is no longer active.
     const isHeadless = (atMs: number): boolean =>
-      members.findLast((fact) => fact.atMs <= atMs)?.activeControllers.length === 0;
-    const crash = run
-      .all('node')
-      .find(({ node, atMs }) => node === 1 && atMs > 0 && isHeadless(atMs));
+      latestAt(members, atMs)?.activeControllers.every(
+        (id) =>
+          nodes.findLast((fact) => fact.node === id && fact.atMs <= atMs)?.condition === 'frozen',
+      ) === true;
+    const crash = nodes.find(
+      ({ node, condition, atMs }) =>
+        ['killed', 'powered off', 'frozen'].includes(condition) &&
+        node === latestAt(states, atMs)?.leader &&
+        isHeadless(atMs),
+    );
     return [
       {
         text: 'A record is acknowledged while no controller is active.',
         isMet: run.all('acknowledgements').some(({ atMs }) => isHeadless(atMs)),
       },
-      { text: 'Node 1 fails while no controller is active.', isMet: crash !== undefined },
+      { text: 'The leader fails while no controller is active.', isMet: crash !== undefined },
       {
         text: 'A controller returns, and a leader is elected.',
         isMet: run.all('election').some(({ atMs }) => atMs > (crash?.atMs ?? Infinity)),

@@ -68,14 +68,34 @@ describe("the lab's course", { tags: 'slow' }, () => {
     expect(player.all('narration').at(-1)?.atMs).toBeLessThan(chapter.endMs - 100);
   });
 
-  it.each(challenges)('judges "$title" by what happened', async (challenge) => {
-    const { name, script } = challenge;
+  const goalsOf = async (name: string, actions: TimedAction[]) => {
+    const challenge = challenges.find((each) => each.name === name);
+    const untilMs = (actions.at(-1)?.atMs ?? 0) + 3_000;
+    const player = await play({ ...challenge?.script, actions }, untilMs);
+    return challenge?.judge(player.facts).map(({ isMet }) => isMet);
+  };
+
+  it.each(challenges)('judges "$title" by what happened', async ({ name }) => {
     const [solution = [], miss = [], metByMiss] = attempts[name] ?? [];
-    const goalsOf = async (actions: TimedAction[]) => {
-      const player = await play({ ...script, actions }, (actions.at(-1)?.atMs ?? 0) + 3_000);
-      return challenge.judge(player.facts).map(({ isMet }) => isMet);
-    };
-    expect(await goalsOf(solution)).toEqual(metByMiss?.map(() => true));
-    expect(await goalsOf(miss)).toEqual(metByMiss);
+    expect(await goalsOf(name, solution)).toEqual(metByMiss?.map(() => true));
+    expect(await goalsOf(name, miss)).toEqual(metByMiss);
+  });
+
+  it('accepts a stream of records that outlives its leader', async () => {
+    const stream = { kind: 'stream', perSecond: 10 } as const;
+    const actions = timed([stream, isolate(1)], [healAll], [atAll], [isolate(2)], [healAll]);
+    expect(await goalsOf('lose', actions)).toEqual([true, true]);
+  });
+
+  it('accepts frozen controllers as absent, and any leader’s crash', async () => {
+    const frozen = [4, 5, 6].map((node): Action => ({ kind: 'freeze', node }));
+    const resumed = [4, 5].map((node): Action => ({ kind: 'resume', node }));
+    const actions = timed([restart(1)], frozen, [send], [crash(2)], resumed, [send]);
+    expect(await goalsOf('no-controller', actions)).toEqual([true, true, true]);
+  });
+
+  it('does not take a slow disk for the failure of the leader', async () => {
+    const actions = timed([crash(4), crash(5)], [{ kind: 'slow-disk', node: 1, flushMs: 50 }]);
+    expect(await goalsOf('no-controller', actions)).toEqual([false, false, false]);
   });
 });
