@@ -28,6 +28,9 @@ describe.skipIf(browserPath === undefined)('web console sign-in', () => {
     await expectText(page, 'main form', /invalid user name or password/);
     await signIn(password);
     await expectText(page, '.live', /live from node 1/);
+    const lab = page.getByRole('navigation').getByRole('link', { name: 'Lab' });
+    const [tab] = await Promise.all([page.context().waitForEvent('page'), lab.click()]);
+    await expectText(tab, '.story', 'The cluster is ready');
   });
 
   it('rejects bad tokens, and allows a user only what their roles permit', async () => {
