@@ -4,7 +4,7 @@
  */
 
 import { formatCount, plural } from '../core/format.ts';
-import { withoutLost } from '../core/lost-records.ts';
+import { lostRanges, withoutLost } from '../core/lost-records.ts';
 import { type OffsetScale, scalePosition, spanStyle } from '../core/offset-scale.ts';
 import { replicaRole, roleLabels } from '../core/partition-health.ts';
 import {
@@ -204,14 +204,14 @@ function LostRow({ scene, scale, epoch }: Props & { readonly epoch: number | nul
         {epoch === null ? 'Sent at acks=none' : `Acked in epoch ${epoch}`}
       </div>
       <Lane scale={scale} kind="">
-        {lost.map(
-          ({ offset }) =>
+        {lostRanges(lost).map(
+          ({ offset, count }) =>
             offset !== null && (
               <i
                 key={offset}
                 class="bar-lost"
                 data-lost={offset}
-                style={spanOf(scale, offset, offset + 1)}
+                style={spanOf(scale, offset, offset + count)}
               />
             ),
         )}

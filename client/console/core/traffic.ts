@@ -28,7 +28,6 @@ export class Traffic {
    * without these a search would have to go back to the start.
    */
   readonly #carried: Journey[][] = [];
-  readonly #names = new Map<string, string>();
 
   /** Takes facts in time order. */
   add(fact: Message | Arrival): void {
@@ -43,13 +42,6 @@ export class Traffic {
     this.#journeys.push(journey);
     this.#open.set(fact.id, journey);
     if (fact.type !== 'heartbeat') this.messages.push(fact);
-    for (const { leaderEpoch, offset, name } of fact.records ?? [])
-      this.#names.set(`${leaderEpoch} ${offset}`, name);
-  }
-
-  /** The name of a record, which is known once a leader has sent it to someone. */
-  recordName(leaderEpoch: number, offset: number): string | undefined {
-    return this.#names.get(`${leaderEpoch} ${offset}`);
   }
 
   /** Oldest first. */

@@ -166,8 +166,14 @@ const judgeEveryMs = 250;
 export function ChallengeView({ session, unit: challenge }: UnitProps<Challenge>) {
   const { run, isPlaying } = session;
   const [hintCount, setHintCount] = useState(0);
+  // A goal stays met when the facts that prove it have been thinned out.
+  const met = useMemo(() => new Set<string>(), [run]);
   const goals = useMemo(
-    () => challenge.judge(run.facts),
+    () =>
+      challenge.judge(run.facts).map(({ text, isMet }) => {
+        if (isMet) met.add(text);
+        return { text, isMet: met.has(text) };
+      }),
     [run, isPlaying ? Math.floor(run.liveMs / judgeEveryMs) : run.facts.length],
   );
   const isSolved = goals.length > 0 && goals.every(({ isMet }) => isMet);

@@ -1,22 +1,31 @@
 /** One run of the lab: its worker, its scenario so far, and the facts that the worker has reported. */
 import type { Action, LabProgress, LabRequest, Scenario } from '../../../proto/console/lab.ts';
-import type { Fact } from '../../../proto/console/lessons.ts';
+import type { Fact, ReplicaState } from '../../../proto/console/lessons.ts';
 import { Replay } from '../core/replay.ts';
+import { sampledMs, thinOut } from './core/history.ts';
 import { nextMicrosecond } from './core/pacing.ts';
 import { cutAt } from './core/scenarios.ts';
 
 /** No request covers more simulated time than this, so that each is answered soon. */
 const sliceMs = 1_000;
 const patienceMs = 30_000;
+/** At least this many of the latest facts are all kept, and at most twice as many. */
+const detailedFacts = 20_000;
 
 export class Run {
   scenario: Scenario;
-  readonly replay = new Replay();
-  readonly facts: Fact[] = [];
+  replay = new Replay();
+  facts: Fact[] = [];
+  /** The facts up to this time have been thinned out. */
+  thinnedMs = -1;
   /** How far the cluster has run. */
   liveMs = 0;
   trace = '';
   failure: string | undefined;
+  readonly #names = new Map<string, string>();
+  /** Equal lists are shared, because their copies would be most of the history. */
+  #epochs: ReplicaState['epochs'] = [];
+  #thinAtCount = 2 * detailedFacts;
   #worker: Worker | undefined;
   #onAnswer = (): void => undefined;
 
@@ -33,6 +42,16 @@ export class Run {
 
   get isAlive(): boolean {
     return this.#worker !== undefined;
+  }
+
+  /** The name of a record, which is known once a leader has sent it to someone. */
+  recordName(leaderEpoch: number, offset: number): string | undefined {
+    return this.#names.get(`${leaderEpoch} ${offset}`);
+  }
+
+  /** The moment whose logs and totals stand for this time. */
+  shownMs(atMs: number): number {
+    return atMs < this.thinnedMs ? sampledMs(this.replay.all('narration'), atMs) : atMs;
   }
 
   open(): Promise<void> {
@@ -71,12 +90,30 @@ export class Run {
   }
 
   #receive({ nowMs, facts, trace, failure }: LabProgress): void {
-    for (const fact of facts) this.facts.push(fact);
-    this.replay.add(facts);
+    const kept = facts.map((fact) => this.#keep(fact));
+    for (const fact of kept) this.facts.push(fact);
+    if (this.facts.length < this.#thinAtCount) this.replay.add(kept);
+    else this.#thinOut();
     this.liveMs = nowMs;
     this.trace = trace;
     if (failure === undefined) this.#onAnswer();
     else this.#fail(failure);
+  }
+
+  #keep(fact: Fact): Fact {
+    if (fact.kind === 'message')
+      for (const { leaderEpoch, offset, name } of fact.records ?? [])
+        this.#names.set(`${leaderEpoch} ${offset}`, name);
+    if (fact.kind !== 'replica') return fact;
+    if (String(fact.epochs) !== String(this.#epochs)) this.#epochs = fact.epochs;
+    return { ...fact, epochs: this.#epochs };
+  }
+
+  #thinOut(): void {
+    this.thinnedMs = this.facts.at(-detailedFacts)?.atMs ?? 0;
+    this.facts = thinOut(this.facts, this.thinnedMs);
+    this.replay = new Replay(this.facts);
+    this.#thinAtCount = this.facts.length + detailedFacts;
   }
 
   #fail(failure: string): void {

@@ -10,6 +10,8 @@ import { Run } from './run.ts';
 
 /** A step gives up if nothing happens for this long. */
 const maxStepMs = 5_000;
+/** At the highest speed nothing can be followed by eye, and more frames would only cost memory. */
+const fastFrameMs = 60;
 
 export class Session implements Playhead {
   run: Run;
@@ -183,6 +185,7 @@ export class Session implements Playhead {
     for (let lastMs = performance.now(); ; ) {
       const nowMs = await new Promise<number>((resolve) => requestAnimationFrame(resolve));
       const frameMs = Math.max(0, nowMs - lastMs);
+      if (this.pace === 'fast' && frameMs < fastFrameMs) continue;
       lastMs = nowMs;
       if (!this.isPlaying) continue;
       this.#enqueue((run) => this.#playFrame(run, frameMs));

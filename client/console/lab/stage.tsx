@@ -36,16 +36,16 @@ interface StageProps extends SessionProps {
 }
 
 export function Stage({ session, canAct }: StageProps) {
-  const { atMs, run } = session;
+  const { run } = session;
+  const atMs = run.shownMs(session.atMs);
   const [found] = run.replay.sceneAt(atMs, atMs - truncationMs);
-  const { traffic } = run.replay;
   const sent = latestAt(run.replay.all('totals'), atMs)?.sent ?? 0;
   // The picture keeps its height: it always has the producer's row, and the events explain elections.
   const scene = found && {
     ...found,
     election: undefined,
     acknowledged: found.acknowledged ?? { count: 0, ranges: [] },
-    ...(sent <= shortNames && { recordName: traffic.recordName.bind(traffic) }),
+    ...(sent <= shortNames && { recordName: run.recordName.bind(run) }),
     maxLogEnd: Math.max(shortLog, ...found.replicas.map(({ log }) => log?.logEnd ?? 0)),
   };
   return (
@@ -116,8 +116,8 @@ function Cluster({ session, canAct, scene }: SceneProps) {
   );
 }
 
-function Totals({ session }: SessionProps) {
-  const totals = latestAt(session.run.replay.all('totals'), session.atMs);
+function Totals({ session: { run, atMs } }: SessionProps) {
+  const totals = latestAt(run.replay.all('totals'), run.shownMs(atMs));
   const { sent = 0, acknowledged = 0, failed = 0, read = 0, lost = 0 } = totals ?? {};
   return (
     <dl class="tiles" aria-label="Records">
@@ -219,6 +219,7 @@ function Playback({ session, canAct, scene }: SceneProps) {
 }
 
 function describeTime({ session, canAct }: StageProps): string {
+  if (session.isPlaying && session.atMs < session.run.thinnedMs) return 'Old messages are not kept';
   if (session.isLookingBack && canAct) return 'Acting now replaces what follows';
   if (!session.isPlaying) return 'Paused';
   const slowdown = Number((1 / rateAt(session.run.replay, session)).toPrecision(2));
