@@ -51,6 +51,7 @@ export class ClusterRecorder {
   readonly #cluster: string;
   /** When each state of a partition was first seen, by partition and partition epoch. */
   readonly #firstSeenMs = new Map<string, Map<number, number>>();
+  readonly #minIsrs = new Map<string, number>();
   readonly #ledgers = new Map<string, Ledger>();
   /** Restarted nodes that have not opened their logs yet. */
   readonly #starting = new Set<number>();
@@ -257,6 +258,7 @@ export class ClusterRecorder {
     this.#firstSeenMs.set(state.partition, seen);
     if (state.atMs >= (seen.get(state.partitionEpoch) ?? Infinity)) return;
     seen.set(state.partitionEpoch, state.atMs);
+    this.#minIsrs.set(state.partition, state.minInsyncReplicas);
     this.#recording.add(state);
   }
 
@@ -275,7 +277,8 @@ export class ClusterRecorder {
       if (!isShown || isLate) return;
       this.#recordEvent(node, event, { atMs, cluster: this.#cluster, partition });
     }
-    const sentence = describeEvent(node, event, this.#reportersFor(event));
+    const minIsr = this.#minIsrs.get(partition ?? '');
+    const sentence = describeEvent(node, event, this.#reportersFor(event), minIsr);
     if (sentence !== undefined) this.#narrate(atMs, sentence, partition);
   }
 

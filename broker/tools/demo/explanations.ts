@@ -2,7 +2,11 @@
 import type { LoggedEvent } from './node-states.ts';
 import { formatCount, formatMs, formatNodes, formatRecords, parseNodes } from './wording.ts';
 
-export function explainEvent(node: number, { name, fields }: LoggedEvent): string | undefined {
+export function explainEvent(
+  node: number,
+  { name, fields }: LoggedEvent,
+  minIsr: number,
+): string | undefined {
   const count = (field: string): string => formatCount(Number(fields[field]));
   const subject = `Node ${fields['subject']?.split(' ')[1]}`;
   const { leaderEpoch: epoch } = fields;
@@ -17,7 +21,7 @@ export function explainEvent(node: number, { name, fields }: LoggedEvent): strin
     case 'committed-records-truncated':
       return `The log of node ${node} ended at offset ${count('logEnd')}, but matches that of the leader of epoch ${epoch} only up to offset ${count('truncateTo')}. An offset must mean the same record on every replica, so the leader's version wins.`;
     case 'lease-lost':
-      return `The controller has not answered its heartbeats for almost a whole session, so node ${node} may be replaced at any moment. It now refuses writes at acks=leader. The other levels need followers, which would refuse an old leader themselves.`;
+      return `Its lease is its permission to act alone, which each answered heartbeat renews. The controller has not answered for almost a whole session, so node ${node} may be replaced at any moment. It now refuses writes at acks=leader. The other levels need followers, which would refuse an old leader themselves.`;
     case 'quorum-stepped-down':
       return `A controller can decide only together with a majority of the controllers, and node ${node} no longer has one for term ${fields['term']}. Records still flow without a controller, but the ISR and the leader cannot change.`;
     case 'controller-elected':
@@ -31,7 +35,7 @@ export function explainEvent(node: number, { name, fields }: LoggedEvent): strin
     case 'voter-storage-lost':
       return 'It has forgotten its earlier votes, so it could help to elect a second controller. An operator must remove it from the quorum and add it again.';
     case 'isr-changed':
-      return explainIsrChange(fields);
+      return explainIsrChange(fields, minIsr);
     case 'leader-elected':
       return `The controller had these reports: ${listReports(fields['reports'])}. The latest epoch wins, and then the longest log. Every member of the ISR has every record that was acknowledged at acks=all, so the winner does too.`;
     case 'unclean-election':
@@ -51,12 +55,15 @@ function explainFence(silentMs: string | undefined): string {
   return `Its last heartbeat arrived ${formatMs(Number(silentMs))} ago. A refused connection shows at once that a process is gone, while silence must last for a whole session.`;
 }
 
-function explainIsrChange(fields: LoggedEvent['fields']): string {
+function explainIsrChange(fields: LoggedEvent['fields'], minIsr: number): string {
   const [before, isr] = [parseNodes(fields['before']), parseNodes(fields['isr'])];
   const removed = before.filter((node) => !isr.includes(node));
   if (isr.length === 0)
     return 'No replica is left that is both alive and in sync, so nothing can be written or read.';
-  const effect = `From now on, a write at acks=all and the high watermark wait for ${formatNodes(isr)}.`;
+  const effect =
+    isr.length < minIsr
+      ? `The ISR is smaller than the min ISR of ${minIsr}, so the high watermark stands still, and writes at acks=all are refused.`
+      : `From now on, a write at acks=all and the high watermark wait for ${formatNodes(isr)}.`;
   if (before.length === 0)
     return `The ISR starts again from the winner of the election. Other replicas join once their logs match it. ${effect}`;
   if (removed.length === 0)
@@ -64,7 +71,7 @@ function explainIsrChange(fields: LoggedEvent['fields']): string {
   const behindMs = fields[`behindMs.${removed[0]}`];
   const cause =
     behindMs === undefined
-      ? `The ISR has only replicas that could take over, and ${formatNodes(removed)} cannot.`
+      ? `The ISR has only replicas that keep up with the leader, and ${formatNodes(removed)} cannot.`
       : `The leader had waited for ${formatNodes(removed)} for ${formatMs(Number(behindMs))}, which is more than the lag limit, and asked the controller to remove ${removed.length === 1 ? 'it' : 'them'}.`;
   return `${cause} ${effect}`;
 }

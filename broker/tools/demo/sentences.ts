@@ -14,14 +14,18 @@ export function partitionOf({
   return topic === undefined || partition === undefined ? undefined : `${topic}/${partition}`;
 }
 
-/** `node` is the node that logged the event. For `reporters`, see {@link parseElection}. */
+/**
+ * `node` is the node that logged the event, and `minIsr` is that of its partition. For `reporters`, see
+ * {@link parseElection}.
+ */
 export function describeEvent(
   node: number,
   event: LoggedEvent,
   reporters: readonly number[] = [],
+  minIsr = 1,
 ): Sentence | undefined {
   const sentence = sentenceOf(node, event, reporters);
-  return sentence && [sentence[0], sentence[1], explainEvent(node, event)];
+  return sentence && [sentence[0], sentence[1], explainEvent(node, event, minIsr)];
 }
 
 function sentenceOf(

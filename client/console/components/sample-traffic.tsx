@@ -74,7 +74,6 @@ function Results({ sample }: { readonly sample: SampleTrafficView }) {
   const mark = faults.findLast(
     ({ timestampMs, effect }) => effect && timestampMs >= sample.sinceMs,
   );
-  const hasLeftIsr = rowsOf(sample.topic).some(({ isr }) => !isr.includes(mark?.node ?? 0));
   const isOver = mark?.action === 'lag' && nodes[mark.node - 1]?.condition !== 'lagging';
   return (
     <div class="sample-results">
@@ -93,7 +92,7 @@ function Results({ sample }: { readonly sample: SampleTrafficView }) {
         <Tile
           name="Failed"
           value={formatCount(sample.failed)}
-          note="got an error"
+          note="producer was told"
           tone={sample.failed > 0 ? 'warn' : 'plain'}
         />
         <Tile
@@ -104,7 +103,7 @@ function Results({ sample }: { readonly sample: SampleTrafficView }) {
       </dl>
       <p class="fault-story" role="status">
         {mark?.effect && !isOver
-          ? explainFault(mark, mark.effect, hasLeftIsr)
+          ? explainFault(mark, mark.effect, rowsOf(sample.topic))
           : 'Press a button to inject a fault. Every record is read back, to see whether it survived.'}
       </p>
     </div>

@@ -4,6 +4,7 @@ import {
   type FaultEffect,
   type FaultMark,
   type NodeAction,
+  type PartitionRow,
 } from '../../../proto/console/messages.ts';
 import { formatDuration, plural } from './format.ts';
 
@@ -32,13 +33,19 @@ export function faultLabel({ node, action, effect }: FaultMark): string {
   return `node ${node} ${pastTense[action]}${stall}`;
 }
 
-/** `hasLeftIsr`: the node is outside the ISR of a sample partition. */
-export function explainFault(mark: FaultMark, effect: FaultEffect, hasLeftIsr: boolean): string {
-  const { node, action } = mark;
+/** `rows` are the sample topic's partitions as they are now. */
+export function explainFault(
+  { node, action }: FaultMark,
+  effect: FaultEffect,
+  rows: readonly PartitionRow[],
+): string {
+  const hasLeftIsr = rows.some(({ isr }) => !isr.includes(node));
   if (action === 'lag') return explainLag(node, effect, hasLeftIsr);
   const inFlight = formatDuration(demoTimes.inFlightMs);
   const fault = `Node ${node} was ${pastTense[action]}${action === 'kill-in-flight' ? ` before its last ${inFlight} of records had reached a follower` : ''}.`;
-  return `${fault} ${explainLoss(action, effect)}`;
+  const leader = rows[0]?.leader ?? node;
+  const succession = leader === node ? '' : ` Node ${leader} leads partition 0.`;
+  return `${fault}${succession} ${explainLoss(action, effect)}`;
 }
 
 function explainLag(node: number, { acks }: FaultEffect, hasLeftIsr: boolean): string {
@@ -48,9 +55,11 @@ function explainLag(node: number, { acks }: FaultEffect, hasLeftIsr: boolean): s
     hasLeftIsr
       ? `It has passed ${limit}, so it has left the ISR. That needs no election.`
       : `It stays in the ISR until it passes ${limit}.`,
-    acks === 'all'
-      ? 'Writes at acks=all wait for it for as long as it is in the ISR.'
-      : `Writes at acks=${acks} do not depend on it.`,
+    acks !== 'all'
+      ? `Writes at acks=${acks} do not depend on it.`
+      : hasLeftIsr
+        ? 'Writes at acks=all waited until then, and now continue with one copy fewer.'
+        : 'Writes at acks=all wait for it.',
   ].join(' ');
 }
 
@@ -60,7 +69,7 @@ function explainLoss(action: NodeAction, { acks, lost, isReadBack }: FaultEffect
     return `That lost ${plural(lost, 'acknowledged record')}${isReplicated ? '' : `, because acks=${acks} does not wait for a follower`}.`;
   if (!isReadBack) return 'Reading the log back to see whether anything was lost…';
   if (isReplicated)
-    return `Nothing was lost, because acks=${acks} acknowledges a record only once a follower has it too. The producer sends the others again.`;
+    return `Nothing was lost, because acks=${acks} acknowledges a record only once ${acks === 'all' ? 'every in-sync replica' : 'a follower'} has it. The producer resends any that were not acknowledged.`;
   const advice = action === 'kill' ? ' "Kill with records in flight" shows the risk.' : '';
   return `Nothing was lost this time: acks=${acks} does not wait for the followers, but they already had every acknowledged record.${advice}`;
 }

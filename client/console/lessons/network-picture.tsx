@@ -124,7 +124,7 @@ function FaultMark(props: { link: LinkState; curve: Curve; isOneWay: boolean }) 
   const { link, curve, isOneWay } = props;
   const { x, y, angle } = curve.at(0.5, isOneWay ? 10 : 0);
   const label = faultLabel(link);
-  const width = 12 + label.length * 6 + (isOneWay ? 14 : 0);
+  const width = 12 + label.length * 7 + (isOneWay ? 14 : 0);
   return (
     <g class={`fault fault-${link.condition}`} transform={`translate(${x} ${y})`}>
       <title>

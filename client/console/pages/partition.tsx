@@ -85,7 +85,7 @@ function Facts({ view }: Props) {
         value={nodes(row.isr)}
         note={`minimum ${row.minInsyncReplicas}, partition epoch ${row.partitionEpoch}`}
       />
-      <Tile name="Eligible leader replicas" value={nodes(row.elr)} />
+      {row.elr.length > 0 && <Tile name="Eligible leader replicas" value={nodes(row.elr)} />}
       {row.suspects.length > 0 && <Tile name="Suspect replicas" value={nodes(row.suspects)} />}
       {row.semiSync.length > 0 && <Tile name="Semi-sync members" value={nodes(row.semiSync)} />}
       <Tile name="Log end offset" value={progress ? formatCount(progress.logEnd) : '–'} />

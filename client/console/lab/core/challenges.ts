@@ -44,8 +44,8 @@ const loseARecord: Challenge = {
   task: 'Lose a record that was acknowledged at `acks=leader`. Then switch to `acks=all`, and try the same on the new leader.',
   hints: [
     'The leader must acknowledge a record that no follower gets, and then be replaced.',
-    'Isolate the leader, and send a record straight away. Pausing helps.',
-    'Heal the links and wait for the ISR to be complete. Choose `acks=all`, isolate the new leader, and send again.',
+    'Pause, isolate the leader, send a record, and play. You must act before it is replaced.',
+    'Heal the links and wait for the ISR to be complete. Choose `acks=all`, pause, isolate the new leader, and send again.',
   ],
   script: script([], { acks: 'leader' }),
   judge(facts) {
@@ -77,8 +77,8 @@ const twoLeaders: Challenge = {
   title: 'Make two leaders',
   task: 'Make two running brokers both believe that they lead. Then make the old one discard a record.',
   hints: [
-    'The old leader must not hear about the election. Isolate it.',
-    'Send it a record before it is replaced. Nobody else can get that record.',
+    'The old leader must not hear about the election. Pause, and isolate it.',
+    'Send it a record before you play, so that nobody else can get that record. If it has already been replaced, drag the timeline back.',
     'Heal the links once there is a new leader.',
   ],
   script: script([]),

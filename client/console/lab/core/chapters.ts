@@ -12,6 +12,7 @@ const oneLog: Chapter = {
   introduction: [
     'A *producer* is a program that writes *records*, such as the orders of a shop. It sends them to a server, the *broker* on node 1, which adds each to the end of a list: the *log*.',
     'A record’s position in the log is its *offset*. The broker answers with an *acknowledgement*, the ✓, and passes the record on to a *consumer*, a program that reads.',
+    'This log is the *partition* `orders/0`. Later chapters explain the other words in the picture.',
   ],
   script: script(send(200, 500, 800, 1_200), { minIsr: 1 }, 1),
   askAtMs: 1_000,
@@ -23,7 +24,7 @@ const oneLog: Chapter = {
     return {
       answer: logEnd > 1 ? 1 : 0,
       explanation: [
-        `D is at offset ${logEnd - 1}, and the log holds all ${logEnd} records. Reading removes nothing, so any number of consumers can read the same records in the same order.`,
+        `D is at offset ${logEnd - 1}, and the log holds all ${logEnd} records: it *ends at* ${logEnd}. Reading removes nothing, so any number of consumers can read the same records in the same order.`,
         'But there is only one copy. While node 1 is down nobody can write or read, and if its disk breaks, the records are gone.',
       ],
     };
@@ -69,7 +70,7 @@ const acksLevels: Chapter = {
   title: 'The three acks levels',
   introduction: [
     'The producer chooses how many copies an acknowledgement stands for. At `acks=leader` that is the leader’s own, at `acks=semi-sync` a majority, here two of three, and at `acks=all` all three.',
-    'Node 3 is now on another continent, 30 ms away. Record A is sent at `acks=leader`. B will follow at `semi-sync`, and C at `all`.',
+    'Node 3 is now on another continent, 30 ms away, although the picture does not show distance. Record A is sent at `acks=leader`. B will follow at `semi-sync`, and C at `all`.',
   ],
   script: script(
     [
@@ -111,7 +112,6 @@ const isrShrinks: Chapter = {
     ...send(200),
     { kind: 'cut', from: 1, to: [3], atMs: 500 },
     ...send(1_000, 2_400),
-    { kind: 'heal-all', atMs: 2_900 },
   ]),
   askAtMs: 800,
   question: 'Record B is sent at acks=all, and cannot reach node 3. What happens?',
@@ -120,7 +120,7 @@ const isrShrinks: Chapter = {
     'It waits until node 3 is removed from the ISR.',
     'It waits until the link is repaired.',
   ],
-  endMs: 3_500,
+  endMs: 2_700,
   result(facts) {
     const run = new Evidence(facts);
     const [stalledMs = 0, nextMs = 0] = [2, 3].map((count) => run.delayMs(count, 'acknowledged'));
@@ -129,7 +129,7 @@ const isrShrinks: Chapter = {
       answer: stalledMs < 100 ? 0 : isr.includes(3) ? 2 : 1,
       explanation: [
         `B waited for ${formatDuration(stalledMs)}. That is the *lag limit*: the leader cannot tell a slow follower from a lost one, so it waits that long. Then it asked the controllers to shrink the ISR to nodes ${isr.join(' and ')}, and those had B.`,
-        `C no longer waited for node 3, and took ${formatDuration(nextMs)}. Once the link was repaired, node 3 copied what it had missed, and the ISR grew again.`,
+        `C no longer waited for node 3, and took ${formatDuration(nextMs)}. The price is that B and C have only ${isr.length} copies. Node 3 may rejoin the ISR once it has caught up: take over, and heal the links.`,
       ],
     };
   },
@@ -139,7 +139,7 @@ const minIsr: Chapter = {
   name: 'min-isr',
   title: 'Too few replicas',
   introduction: [
-    'The ISR can shrink until only the leader is left. Then “all” would mean one copy. The *min ISR*, here 2, says how small it may get.',
+    'The ISR can shrink until only the leader is left. Then “all” would mean one copy. So a partition has a *min ISR*, here 2: the fewest copies that its owner accepts for `acks=all`.',
     'Both followers crash. A broker that has died is *fenced*: the controllers remove it from the ISR at once. Node 2 will be started again two seconds later.',
   ],
   script: script([
@@ -207,7 +207,7 @@ const splitBrain: Chapter = {
   title: 'Split brain',
   introduction: [
     'This time node 1 does not crash. It is cut off from the other nodes, but the producer can still reach it, and gets record B acknowledged at `acks=leader`.',
-    'To the controllers, silence looks like death, so they will elect a new leader. Two nodes then believe that they lead: a *split brain*. The new leader will get record C, and then the links are repaired.',
+    'Its *heartbeats*, the messages that say it is alive, no longer reach the controllers, so they will elect a new leader. Two nodes then believe that they lead: a *split brain*. The new leader will get record C, and then the links are repaired.',
   ],
   script: script(
     [

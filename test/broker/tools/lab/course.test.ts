@@ -57,6 +57,18 @@ const attempts: Readonly<Record<string, readonly [TimedAction[], TimedAction[], 
 };
 
 describe("the lab's course", { tags: 'slow' }, () => {
+  it('says that writes are refused once the ISR is below its minimum', async () => {
+    const { script } = chapters.find(({ name }) => name === 'min-isr') ?? {};
+    const player = script && (await play(script, 1_000));
+    const shrinks = player
+      ?.all('narration')
+      .filter(({ text }) => text.startsWith('The ISR shrinks'));
+    expect(shrinks?.map(({ why }) => why)).toEqual([
+      expect.stringContaining('wait for nodes 1 and 2'),
+      expect.stringContaining('writes at acks=all are refused'),
+    ]);
+  });
+
   it.each(chapters)('shows in "$title" what it goes on to explain', async (chapter) => {
     const player = await play(chapter.script, chapter.endMs);
     const { answer, explanation } = chapter.result(player.facts);
