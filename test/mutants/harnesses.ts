@@ -310,6 +310,9 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectElectionAwaitsOutsider(),
     (module) => module.expectSurplusBytesRemoved(),
     (module) => module.expectOldSegmentReplaced('stopped', 'log-compaction'),
+    (module) => module.expectForeignBlockNotServedMeanwhile(),
+    (module) => module.expectForeignBlockSpliced(),
+    (module) => module.expectBatchAfterForeignBlockKept(),
   ]),
   {
     name: 'lost-logs',

@@ -93,6 +93,20 @@ function leavesOnlySurplus(range: DamagedRange, copy: Copy, damaged: Buffer): bo
   return isLast && hasSurplus && damaged.equals(copy.bytes);
 }
 
+/**
+ * Compares the batches before damage in a log's first block with the other replicas' copies of those
+ * offsets. They may be a misplaced block of another log, and so may a copy that is doubtful.
+ */
+export function judgeFirstBlock(
+  own: Buffer,
+  copies: readonly (Copy & { readonly isDoubtful: boolean })[],
+): 'confirmed' | 'foreign' | 'disputed' | 'unconfirmed' {
+  const differing = copies.filter(({ bytes }) => !bytes.equals(own.subarray(0, bytes.length)));
+  if (copies.some(({ bytes, isDoubtful }) => !isDoubtful && bytes.equals(own))) return 'confirmed';
+  if (differing.some(({ isDoubtful }) => !isDoubtful)) return 'foreign';
+  return differing.length > 0 ? 'disputed' : 'unconfirmed';
+}
+
 /** Whether the damaged bytes still have this batch's checksum, or all that the checksum covers. */
 function isRemnantOf({ at, byteLength }: BatchHeader, { bytes }: Copy, damaged: Buffer): boolean {
   const agree = (from: number, to: number): boolean =>

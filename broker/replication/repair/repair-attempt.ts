@@ -7,7 +7,11 @@ import type { NodeId } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
-import type { DamagedRange, ExpectedSegment } from '../../storage/core/damaged-ranges.ts';
+import {
+  type DamagedRange,
+  type ExpectedSegment,
+  isInFirstBlock,
+} from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
 import type { LogRepair } from '../../storage/log/log-repair.ts';
 import type { LogOrigin, PartitionLog } from '../../storage/log/partition-log.ts';
@@ -15,6 +19,7 @@ import {
   type Copy,
   findObstacle,
   hasAllRecords,
+  judgeFirstBlock,
   maySplice,
   type Reply,
   trimCopy,
@@ -84,7 +89,7 @@ export class RepairAttempt {
     const wasCompacted = this.#isCompacted;
     // Newest first, because a damaged range hides whether compaction has dropped records there.
     for (const range of (await this.#survey(suspected)).toReversed()) {
-      const rest = await this.#splice(range);
+      const rest = await this.#repairRange(range);
       if (rest === undefined) continue;
       unrepaired.unshift(
         (await this.#leadsNowhere(rest)) ? { ...rest, obstacle: 'not-on-leader' } : rest,
@@ -148,6 +153,34 @@ export class RepairAttempt {
     const replies = new Map<NodeId, CopyReply>();
     await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
     return replies.get(source)?.status === 'absent';
+  }
+
+  /** Returns what is left of the range. Batches of another log that precede it are repaired with it. */
+  async #repairRange(range: DamagedRange): Promise<UnrepairedRange | undefined> {
+    const { segment, position, neighbours } = range;
+    if (position === 0 || !isInFirstBlock(segment.baseOffset, position)) return this.#splice(range);
+    const verdict = await this.#judgeFirstBlock(range);
+    const start = { from: segment.baseOffset, position: 0, neighbours: neighbours.slice(1) };
+    if (verdict === 'foreign') return this.#splice({ ...range, ...start });
+    const rest = await this.#splice(range);
+    const isOnlyCopy = verdict === 'unconfirmed' && rest?.obstacle === 'lost';
+    return rest && { ...rest, trustsFirstBlock: verdict === 'confirmed' || isOnlyCopy };
+  }
+
+  async #judgeFirstBlock({ segment, from, position }: DamagedRange) {
+    const span = { from: segment.baseOffset, to: from };
+    const copies: ReceivedCopy[] = [];
+    for (const source of this.#peers.nodes) {
+      const copy = await this.#fetch(source, span, position);
+      if (copy !== undefined) copies.push(copy);
+    }
+    const verdict = judgeFirstBlock(
+      await this.#files.readBytes({ segment, position: 0 }, position),
+      copies,
+    );
+    // Compaction makes replicas differ, so there a difference shows nothing.
+    const mayDiffer = this.#isCompacted || copies.some(({ isCompacted }) => isCompacted);
+    return mayDiffer && verdict !== 'confirmed' ? 'unconfirmed' : verdict;
   }
 
   /** Fills a range from its start, each piece from any replica. Returns what is left of it. */

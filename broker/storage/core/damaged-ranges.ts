@@ -45,6 +45,8 @@ export interface DamagedRange {
   readonly neighbours: readonly BatchId[];
   /** Set by an attempt at repair to which some replica did not respond. */
   readonly mayHaveCopy?: boolean;
+  /** The range begins in a log's first block, and a repair has found no reason to distrust that block. */
+  readonly trustsFirstBlock?: boolean;
 }
 
 /** The unit in which disks lose and misplace writes. */
@@ -52,7 +54,7 @@ export const diskBlockBytes = 4096;
 
 /** All logs begin at offset 0, so another log's first block is valid here, up to the batch that leaves it. */
 export function isInFirstBlock(segmentBase: Offset, position: number): boolean {
-  return segmentBase === 0 && position < diskBlockBytes;
+  return segmentBase === 0 && position <= diskBlockBytes;
 }
 
 /** Whether the run may be another log's block, which would end in damage within 4 KiB of a file's start. */

@@ -222,11 +222,10 @@ export class LogReader {
     }
   }
 
-  /** A repair has already examined a first block whose damage is known (rule B5.13). */
+  /** A first block that ends in damage is served only once the other replicas have been asked (rule B5.13). */
   #mayBeOtherLog({ segmentBase, position }: LogPosition): boolean {
     if (!isInFirstBlock(segmentBase, position) || this.#log.repairsBatches !== true) return false;
-    const first = this.#log.damagedRanges?.[0];
-    return first === undefined || !isInFirstBlock(first.segment.baseOffset, first.position);
+    return this.#log.damagedRanges?.[0]?.trustsFirstBlock !== true;
   }
 
   /** Returns no history if a truncation overlapped the read, whose bytes may predate it. */
@@ -313,7 +312,8 @@ async function verifyRestOfBlock(
   const end = await scanSegment(
     handle,
     { from: start.position, to: bytes, ...checks },
-    ({ header, position }) => (position + header.byteLength < diskBlockBytes ? 'continue' : 'stop'),
+    ({ header, position }) =>
+      position + header.byteLength <= diskBlockBytes ? 'continue' : 'stop',
   );
   if (end.reason !== undefined) throw corruptionError(segment, end.position, end.reason);
   if ((end.nextOffset ?? 0) > endOffset)

@@ -187,6 +187,20 @@ export const batchRepairMutants: readonly Mutant[] = [
     'true ||',
   ),
   mutant(
+    'serve-unconfirmed-first-block',
+    "A replica serves another log's first block while it waits for the other replicas.",
+    'broker/replication/repair/repair-attempt.ts',
+    "verdict === 'confirmed' || isOnlyCopy",
+    'true',
+  ),
+  mutant(
+    'keep-foreign-first-block',
+    "A replica keeps another log's first block, and so no replica accepts its other batches.",
+    'broker/replication/core/batch-repair.ts',
+    "if (differing.some(({ isDoubtful }) => !isDoubtful)) return 'foreign';",
+    '',
+  ),
+  mutant(
     'blame-batch-after-wrong-epoch',
     'Recovery discards an intact last batch because the one before it has a wrong epoch.',
     'broker/storage/recovery/log-recovery.ts',

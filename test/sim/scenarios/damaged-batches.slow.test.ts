@@ -5,6 +5,7 @@ import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
 import {
   damagerOf,
   expectAbortsOfMissingSegmentKept,
+  expectBatchAfterForeignBlockKept,
   expectBatchAfterWrongEpochKept,
   expectBatchOfNewEpochKept,
   expectDamagedSequenceIgnored,
@@ -16,6 +17,8 @@ import {
   expectForeignBlockNotCopied,
   expectForeignBlockNotPreferred,
   expectForeignBlockNotServed,
+  expectForeignBlockNotServedMeanwhile,
+  expectForeignBlockSpliced,
   expectForeignSegmentReportedLost,
   expectLastCopyKept,
   expectLossReported,
@@ -118,7 +121,19 @@ describe('replicas that are all damaged, at different places', () => {
     expectForeignBlockNotCopied,
   );
 
+  it(
+    'keep the only copy of a batch whose offset a misplaced block has',
+    expectBatchAfterForeignBlockKept,
+  );
+
   it('do not serve a first block of another log before finding it', expectForeignBlockNotServed);
+
+  it(
+    'do not serve a first block of another log while the other replicas are down',
+    expectForeignBlockNotServedMeanwhile,
+  );
+
+  it('repair a first block of another log although no replica is whole', expectForeignBlockSpliced);
 
   it.each(['batch', 'segment'] as const)(
     'wait for a better copy of a %s than a first block that ends in damage',

@@ -138,6 +138,17 @@ export async function expectOverlappingBlockReplaced(segmentBytes: string): Prom
  * the only copy of a later batch. The others find their damage first.
  */
 export async function expectForeignBlockNotCopied(offsets: 'all' | 'most'): Promise<void> {
+  await expectRecovery(await overlapLaterBatches(offsets));
+}
+
+/** The foreign block has the offset of a batch's only copy, and no trusted copy contradicts the block. */
+export async function expectBatchAfterForeignBlockKept(): Promise<void> {
+  const scene = await overlapLaterBatches('most', 2);
+  await expectLostEverywhere(scene, '2-3');
+}
+
+/** The other replicas lack offset 3, and `lost` if it is given. */
+async function overlapLaterBatches(offsets: 'all' | 'most', lost?: number): Promise<DamageScene> {
   const scene = await startDamageScene({ t: {}, other: {} });
   for (let at = 0; at < 20; at++) await scene.send('other', record('other', 600));
   const sizes = [1_400, 1_400, 1_400, ...(offsets === 'all' ? [1_400, 1_400] : [99, 99, 99, 99])];
@@ -147,25 +158,55 @@ export async function expectForeignBlockNotCopied(offsets: 'all' | 'most'): Prom
   const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
   overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 0, foreign.subarray(0, 4_096));
   node.overrides.set('cleaner-check-ms', '1000');
-  for (const other of others) damagerOf(scene, other)(3);
-  await expectRecovery(scene);
+  for (const damage of others.map((other) => damagerOf(scene, other))) {
+    damage(3);
+    if (lost !== undefined) damage(lost);
+  }
+  return scene;
 }
 
 /** A log starts with a block of another topic, and is read before the scrubber has found that. */
 export async function expectForeignBlockNotServed(): Promise<void> {
-  const scene = await startDamageScene({ t: {}, other: {} }, { settings: slowScrub });
+  const { scene, expectRefused } = await misplaceFirstBlock({ settings: slowScrub });
+  for (const node of scene.brokers) node.start();
+  await scene.time.advance(500);
+  await expectRefused();
+  await scene.expectRepaired(300_000);
+  await scene.expectRecords();
+}
+
+/** Stops the brokers, and gives the first one a first block of another topic. */
+async function misplaceFirstBlock(options?: Parameters<typeof startDamageScene>[1]) {
+  const scene = await startDamageScene({ t: {}, other: {} }, options);
   for (let at = 0; at < 20; at++) await scene.send('other', record('other', 600));
   for (let at = 0; at < 10; at++) await scene.send('t', record(at, 700));
   await scene.stopBrokers();
   const [node] = scene.brokers;
   const foreign = Buffer.concat(scene.batches(node, 'other').map(({ bytes }) => bytes));
   overwrite(node.disk, scene.batches(node, 't')[0]?.path ?? '', 0, foreign.subarray(0, 4_096));
-  for (const each of scene.brokers) each.start();
-  await scene.time.advance(500);
-  const log = scene.replica(node, 't')?.log;
-  const read = async () => log?.borrow(offset(0), { maxBytes: 1, below: offset(10) });
-  await rejects(scene.run(read()), { code: 'CORRUPT_LOG' });
-  await scene.expectRepaired(300_000);
+  const read = async () =>
+    scene.replica(node, 't')?.log.borrow(offset(0), { maxBytes: 1, below: offset(10) });
+  return { scene, expectRefused: () => rejects(scene.run(read()), { code: 'CORRUPT_LOG' }) };
+}
+
+/** The repair has found the damage after the block, and waits for the other replicas. */
+export async function expectForeignBlockNotServedMeanwhile(): Promise<void> {
+  const { scene, expectRefused } = await misplaceFirstBlock();
+  const [node, ...others] = scene.brokers;
+  node.start();
+  await scene.time.advance(30_000);
+  await expectRefused();
+  for (const each of others) each.start();
+  await scene.expectRepaired();
+  await scene.expectRecords();
+}
+
+/** The replica with the foreign block has the only copy of the batch that follows it. */
+export async function expectForeignBlockSpliced(): Promise<void> {
+  const { scene } = await misplaceFirstBlock();
+  for (const node of scene.brokers.slice(1)) damagerOf(scene, node)(6);
+  for (const node of scene.brokers) node.start();
+  await scene.expectRepaired();
   await scene.expectRecords();
 }
 
@@ -203,13 +244,17 @@ export async function expectForeignSegmentReportedLost(): Promise<void> {
   const foreign = Buffer.concat(scene.batches(misled, 'other').map(({ bytes }) => bytes));
   overwrite(misled.disk, first, 0, foreign.subarray(0, 4_096));
   for (const { disk } of others) deleteFile(disk, first);
+  await expectLostEverywhere(scene, '0-3');
+}
+
+async function expectLostEverywhere(scene: DamageScene, offsets: string): Promise<void> {
   for (const node of scene.brokers) node.start();
   await scene.time.advance(30_000);
   for (const node of scene.brokers) {
     const ranges = node.running?.broker?.replicaManager?.batchRepairs.unrepaired() ?? [];
     deepStrictEqual(
       ranges.map(({ obstacle, from, to }) => `${obstacle} ${from}-${to}`),
-      ['lost 0-3'],
+      [`lost ${offsets}`],
     );
   }
 }
