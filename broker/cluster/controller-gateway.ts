@@ -134,6 +134,7 @@ interface AdminChanges {
     Omit<SettingChanges, 'lists'> & {
       name: string;
       createIfMissing?: boolean | undefined;
+      allowMissingTopics?: boolean | undefined;
       routeOwner?: RouteOwner | undefined;
       owner?: string | undefined;
     }

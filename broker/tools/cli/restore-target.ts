@@ -160,7 +160,7 @@ export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
   /** Users, quotas and queues that already exist are kept. */
   async restoreSettings(
     records: readonly MetadataRecord[],
-    { warn, miss }: RestoreReport,
+    { miss }: RestoreReport,
   ): Promise<void> {
     const { calls } = this.#client.context;
     const { users } = await calls.call(adminService.listUsers, {}, this.#limits);
@@ -188,10 +188,9 @@ export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
       if (body?.kind === 'queueChanged')
         await this.#createQueue(body.value).catch((caught: unknown) => {
           const { code, message } = HighwaterError.from(caught);
-          // A queue can outlive its topics, but cannot be created without them.
-          if (code === 'UNKNOWN_TOPIC') warn(`queue "${body.value.name}" is left out: ${message}`);
-          else if (isOverStateQuota(caught)) miss(`queue "${body.value.name}": ${message}`);
-          else throw caught;
+          // A controller of version 0.1.0 refuses a queue that has outlived one of its topics.
+          if (code !== 'UNKNOWN_TOPIC' && !isOverStateQuota(caught)) throw caught;
+          miss(`queue "${body.value.name}": ${message}`);
         });
     }
     // These follow the queues, which may be older than the rule for naming dead-letter topics.
@@ -246,6 +245,7 @@ export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
         ...unchanged,
         set: config,
         createIfMissing: true,
+        allowMissingTopics: true,
         routeOwner,
         owner,
       });

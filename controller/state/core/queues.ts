@@ -7,6 +7,7 @@ import {
   topicNamed,
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
+import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
 import {
   deadLetterCreationSetting,
   deadLetterPrefixSetting,
@@ -35,6 +36,11 @@ interface QueueRequest extends Pick<QueueImage, 'name' | 'routeOwner'> {
   readonly owner?: string | undefined;
 }
 
+interface AlterQueueRequest extends SettingEdits, QueueRequest {
+  readonly createIfMissing?: boolean | undefined;
+  readonly allowMissingTopics?: boolean | undefined;
+}
+
 /** Unlike an implicitly created share group, such a queue starts at the earliest record by default. */
 export function decideCreateQueue(
   image: MetadataImage,
@@ -55,7 +61,7 @@ export function decideCreateQueue(
 
 export function decideAlterQueue(
   image: MetadataImage,
-  request: SettingEdits & QueueRequest & { readonly createIfMissing?: boolean | undefined },
+  request: AlterQueueRequest,
   newQueueId: string,
 ): Outcome<undefined> {
   const { name } = request;
@@ -86,7 +92,7 @@ export function decideAlterQueue(
   );
   const owner = before?.charge.owner ?? request.owner ?? anonymousName;
   return (
-    checkTopics(image, before?.settings ?? defaultQueueSettings, settings) ??
+    checkTopics(image, before?.settings ?? defaultQueueSettings, settings, request) ??
     checkSettingsQuota(image, before?.charge, settingsCharge(owner, name, config)) ??
     decided(undefined, [
       record('queueChanged', {
@@ -115,6 +121,7 @@ function checkTopics(
   image: MetadataImage,
   before: QueueSettings,
   { topics, deadLetter }: QueueSettings,
+  { allowMissingTopics }: AlterQueueRequest,
 ): Rejection | undefined {
   if (deadLetter !== undefined && topics.includes(deadLetter))
     return invalidEdit(
@@ -135,11 +142,11 @@ function checkTopics(
   }
   for (const name of added) {
     const topic = topicNamed(image, name);
-    if (topic === undefined)
+    if (topic === undefined && allowMissingTopics !== true)
       return rejected('UNKNOWN_TOPIC', `topic "${name}" does not exist; create it first`, {
         topic: name,
       });
-    if (topic.isInternal)
+    if (topic?.isInternal ?? isSystemTopic(name))
       return rejected('INVALID_TOPIC', `topic "${name}" is internal and cannot be used by a queue`);
   }
   return undefined;

@@ -92,6 +92,8 @@ export interface AlterQueueRequest {
   readonly validateOnly?: boolean | undefined;
   /** Creates the queue instead of failing with UNKNOWN_QUEUE. */
   readonly createIfMissing?: boolean | undefined;
+  /** Accepts topics that do not exist. A restore needs this for a queue that has outlived one of its topics. */
+  readonly allowMissingTopics?: boolean | undefined;
   /** The owner of the dead-letter route that this request sets, by default the caller. A restore
    * names the original owner, which needs permission to alter the cluster. */
   readonly routeOwner?: RouteOwner | undefined;
@@ -109,6 +111,7 @@ export const AlterQueueRequest = {
     if (message.resetOthers !== undefined) writer.uint32(40).bool(message.resetOthers);
     if (message.validateOnly !== undefined) writer.uint32(48).bool(message.validateOnly);
     if (message.createIfMissing !== undefined) writer.uint32(56).bool(message.createIfMissing);
+    if (message.allowMissingTopics !== undefined) writer.uint32(64).bool(message.allowMissingTopics);
     if (message.routeOwner !== undefined) RouteOwner.write(message.routeOwner, writer.uint32(82).fork()).ldelim();
     if (message.owner !== undefined) writer.uint32(122).string(message.owner);
     return writer;
@@ -124,6 +127,7 @@ export const AlterQueueRequest = {
     let resetOthers_: boolean | undefined = undefined;
     let validateOnly_: boolean | undefined = undefined;
     let createIfMissing_: boolean | undefined = undefined;
+    let allowMissingTopics_: boolean | undefined = undefined;
     let routeOwner_: RouteOwner | undefined = undefined;
     let owner_: string | undefined = undefined;
     while (reader.pos < end) {
@@ -145,13 +149,14 @@ export const AlterQueueRequest = {
         case 40: resetOthers_ = reader.bool(); break;
         case 48: validateOnly_ = reader.bool(); break;
         case 56: createIfMissing_ = reader.bool(); break;
+        case 64: allowMissingTopics_ = reader.bool(); break;
         case 82: routeOwner_ = RouteOwner.read(reader, beginNested(reader)); break;
         case 122: owner_ = countValue(readName(reader, 'owner')); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, createIfMissing: createIfMissing_, routeOwner: routeOwner_, owner: owner_ };
+    return { requestId: requestId_, name: name_, set: set_, reset: reset_, resetOthers: resetOthers_, validateOnly: validateOnly_, createIfMissing: createIfMissing_, allowMissingTopics: allowMissingTopics_, routeOwner: routeOwner_, owner: owner_ };
   },
   decode(bytes: Uint8Array): AlterQueueRequest {
     return decodeMessage('AlterQueueRequest', bytes, (reader) => AlterQueueRequest.read(reader, reader.len));
