@@ -91,7 +91,7 @@ export async function ensure(
   // Topics go first, because a queue can only be created on existing ones.
   const stages = [
     Array.from(byName(topics.map(declaredTopic)), ([name, settings]) =>
-      topicResource(host, name, settings),
+      topicResource(host, name, withInheritedBackup(name, settings, queues)),
     ),
     Array.from(byName(queues.map(({ name, settings }) => [name, settings])), ([name, settings]) =>
       queueResource(host, name, settings),
@@ -118,6 +118,19 @@ function declaredTopic(topic: string | Topic): [string, TopicOptions] {
   throw invalidRequest(
     `ensure ${preview(topic)}: expected a topic name, or a result of defineTopic or defineQueue`,
   );
+}
+
+/** A restore counts a dead job as finished, so its letter is backed up if the job was, unless it has settings. */
+function withInheritedBackup(
+  name: string,
+  settings: TopicOptions,
+  queues: readonly Queue[],
+): TopicOptions {
+  const inherits = ({ topic, deadLetter }: Queue): boolean =>
+    deadLetter === name && topicOptionsOf(topic).config?.['remote.storage.enable'] === true;
+  return Object.keys(settings).length === 0 && queues.some(inherits)
+    ? { config: { 'remote.storage.enable': true } }
+    : settings;
 }
 
 /** A resource may be listed several times, as when two queues share a topic. */

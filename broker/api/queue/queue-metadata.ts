@@ -83,7 +83,9 @@ export async function createDeadLetterTopic(
   change: AdminChange<'createQueue'> | AdminChange<'alterQueue'>,
 ): Promise<void> {
   const { admin, controller, metadata } = dependencies;
-  const name = readQueueSettings('set' in change ? change.set : change.config).deadLetter;
+  const { deadLetter: name, topics } = readQueueSettings(
+    'set' in change ? change.set : change.config,
+  );
   if (name === undefined) return;
   await waitForLatestMetadata(dependencies, context);
   const { image } = metadata;
@@ -91,13 +93,18 @@ export async function createDeadLetterTopic(
     return;
   const kind = 'set' in change ? 'alterQueue' : 'createQueue';
   await controller.change(kind, { ...change, requestId: '', validateOnly: true }, context);
+  const config = new Map([['errors.deadletterqueue.group.enable', 'true']]);
+  // A restore counts a dead job as finished, so its letter must be backed up if the job was.
+  const sources = [...topics, ...(image.queues.get(change.name)?.settings.topics ?? [])];
+  if (sources.some((source) => topicNamed(image, source)?.settings.remoteStorage))
+    config.set('remote.storage.enable', 'true');
   try {
     await admin.apply(context, 'createTopic', {
       name,
       partitions: 0,
       replicationFactor: 0,
       assignment: [],
-      config: new Map([['errors.deadletterqueue.group.enable', 'true']]),
+      config,
       validateOnly: change.validateOnly ?? false,
     });
   } catch (caught) {
