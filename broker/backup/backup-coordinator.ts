@@ -12,7 +12,9 @@ import type {
   CreateRecoveryPointResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { NodeId, TopicId } from '../../proto/model/ids.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
@@ -21,10 +23,22 @@ import { sleep } from '../../proto/runtime/sleep.ts';
 import { waitUntil } from '../../proto/runtime/wait-until.ts';
 import { onDamage } from './archived-log.ts';
 import { cleanBucket } from './bucket-cleaner.ts';
-import { anchorsOf, checkOwner, nextSequence, publishPoint } from './core/catalog.ts';
+import {
+  anchorsOf,
+  checkOwner,
+  countPartialPoints,
+  newestComplete,
+  nextSequence,
+  publishPoint,
+} from './core/catalog.ts';
 import { findLoss, Garbage, type Point, sequenceOf } from './core/recovery-point.ts';
 import type { Ownership } from './ownership.ts';
-import { type MadePoint, PointMaker, type PointMakerOptions } from './point-maker.ts';
+import {
+  type MadePoint,
+  type Patience,
+  PointMaker,
+  type PointMakerOptions,
+} from './point-maker.ts';
 import { maxHeartbeatMs } from './takeover.ts';
 
 export interface BackupCoordinatorOptions
@@ -42,6 +56,9 @@ export interface BackupCoordinatorOptions
 /** Requests cannot cause points more often than this, since each uploads every waiting record. */
 const minGapMs = 500;
 const minOverdueMs = 5_000;
+const minWaitMs = 2_000;
+/** Outlasts the longest transaction that the default settings allow. */
+const maxWaitMs = 20 * 60_000;
 const maxReportedHolds = 20;
 
 export function backupCoordinatorOf({ brokers }: MetadataImage): NodeId | undefined {
@@ -61,9 +78,11 @@ export class BackupCoordinator {
   #maker: PointMaker | undefined;
   /** Why the last attempt failed, if it did. */
   #failure: BackupBlocker | undefined;
-  /** The last point that this broker made. This and the other times are on the monotonic clock. */
+  /** The last complete point that this broker made. This and the other times are on the monotonic clock. */
   #last: { readonly entry: PointEntry; readonly startedMs: number } | undefined;
   #attemptedMs = -Infinity;
+  /** The first attempt since this broker last published a point. */
+  #tryingSinceMs: number | undefined;
   #dueMs = -Infinity;
   /** An operator is waiting for a point that begins after this. */
   #wantedMs = -Infinity;
@@ -92,7 +111,7 @@ export class BackupCoordinator {
     const isCoordinator = this.#isCoordinator;
     const { catalog } = ownership;
     const isOwner = catalog !== undefined && catalog.owner === ownership.clusterId;
-    const newest = catalog?.points.at(-1);
+    const newest = newestComplete(catalog?.points ?? []);
     const ageMs =
       isOwner && newest?.clusterId === catalog.owner
         ? Math.max(0, Math.floor(clock.wall() - newest.startedAtMs))
@@ -159,6 +178,7 @@ export class BackupCoordinator {
       const dueMs = this.#dueMs;
       await this.#waitUntil(() => this.#dueMs !== dueMs || currentRole() !== role, dueMs);
       if (clock.now() < this.#dueMs && currentRole() === role) continue;
+      if (currentRole() !== role) this.#tryingSinceMs = undefined;
       role = currentRole();
       this.#attemptedMs = clock.now();
       this.#dueMs = this.#attemptedMs + intervalMs;
@@ -169,26 +189,28 @@ export class BackupCoordinator {
 
   async #attempt(): Promise<void> {
     const { clock, signal } = this.#options;
+    this.#tryingSinceMs ??= clock.now();
     this.#failure = await this.#makePoint().catch((caught: unknown) =>
       wholeCluster(HighwaterError.from(caught).message),
     );
     this.#maker = undefined;
     signal.throwIfAborted();
     this.#wake();
-    if (this.#failure === undefined) return this.#backoff.reset();
-    this.#dueMs = Math.min(this.#dueMs, clock.now() + this.#backoff.nextDelayMs());
+    if (this.#tryingSinceMs === undefined) this.#backoff.reset();
+    else this.#dueMs = Math.min(this.#dueMs, clock.now() + this.#backoff.nextDelayMs());
+    if (this.#failure === undefined) return;
     const { reason, ...partition } = this.#failure;
     const fields = partition.topic === '' ? {} : partition;
     // One failure is routine during a failover.
     const level = this.status.isFailing ? 'warn' : 'info';
     this.#log[level](
       'backup-failed',
-      `Cannot make a recovery point, and will retry: ${reason}`,
+      `Cannot make a complete recovery point, and will retry: ${reason}`,
       fields,
     );
   }
 
-  /** Resolves to what has prevented the point, or to undefined once it is in the catalog. */
+  /** Resolves to what has prevented a complete point, or to undefined once it is in the catalog. */
   async #makePoint(): Promise<BackupBlocker | undefined> {
     const { clock, ownership, retentionMs } = this.#options;
     const [startedMs, startedAtMs] = [clock.now(), Math.floor(clock.wall())];
@@ -200,6 +222,7 @@ export class BackupCoordinator {
     this.#maker = maker;
     const made = await maker.make();
     if (made === undefined) return maker.blocker;
+    const isComplete = made.root.gaps.length === 0;
     const entry: PointEntry = {
       sequence: nextSequence(catalog),
       page: made.page,
@@ -207,17 +230,19 @@ export class BackupCoordinator {
       startedAtMs,
       completedAtMs: Math.ceil(clock.wall()),
       metadataSequence: sequenceOf(made.root.metadata),
-      isRequested,
+      isRequested: isRequested && isComplete,
+      gapCount: isComplete ? undefined : made.root.gaps.length,
     };
     const lossReason = await this.#findLoss(catalog, made);
     const cutoffMs = this.#options.expiryTime() - retentionMs;
     const publication = { entry, lossReason, cutoffMs, lockEpoch: made.lockEpoch };
     const published = await ownership.change((current) => publishPoint(current, publication));
-    this.#last = { entry: published.points.at(-1) ?? entry, startedMs };
+    this.#tryingSinceMs = undefined;
+    if (isComplete) this.#last = { entry: published.points.at(-1) ?? entry, startedMs };
     this.#points.set(entry.page, { ...made, entry });
     const needed = new Set([entry, ...anchorsOf(published)].map(({ page }) => page));
     for (const page of this.#points.keys()) if (!needed.has(page)) this.#points.delete(page);
-    return undefined;
+    return maker.blocker;
   }
 
   async #findLoss(catalog: Catalog, made: MadePoint): Promise<string | undefined> {
@@ -247,7 +272,25 @@ export class BackupCoordinator {
   async #createMaker(catalog: Catalog, isThorough: boolean): Promise<PointMaker> {
     const { bucket } = this.#options.ownership;
     const [previous, garbage] = [await this.readNewest(catalog), await this.#findGarbage(catalog)];
-    return new PointMaker({ ...this.#options, bucket, catalog, previous, garbage, isThorough });
+    const patience = previous && this.#patienceAfter(previous, countPartialPoints(catalog));
+    const options = { bucket, catalog, previous, garbage, isThorough, patience };
+    return new PointMaker({ ...this.#options, ...options });
+  }
+
+  /**
+   * A partial point continues its predecessor, which must be of the same history. Each one doubles
+   * the wait of the next, because with long transactions that overlap, none would be complete again.
+   */
+  #patienceAfter({ entry, root }: Point, partialPoints: number): Patience | undefined {
+    const { metadata, ownership, intervalMs } = this.#options;
+    const { image } = metadata;
+    if (!hasLevel2(image.featureLevel) || entry.clusterId !== ownership.clusterId) return undefined;
+    if (spansQuorumRecovery(root, image)) return undefined;
+    const firstMs = Math.max(intervalMs, minWaitMs);
+    return {
+      waitMs: Math.min(firstMs * 2 ** partialPoints, Math.max(firstMs, maxWaitMs)),
+      partialFromMs: partialPoints > 0 ? 0 : (this.#tryingSinceMs ?? Infinity) + firstMs,
+    };
   }
 
   /** The attempt in progress may wait for long, and has read the topic's ends before the request. */

@@ -103,6 +103,7 @@ export class LogCopier {
     previous,
     sequence,
     isThorough,
+    partialPoints,
   }: StoreLogRequest): Promise<OpenCopy | undefined> {
     if (this.#renewal !== undefined && !(this.#renewal instanceof Promise)) {
       const renewed = this.#renewal;
@@ -112,7 +113,9 @@ export class LogCopier {
     }
     const own = this.#current?.stored.name ?? '0';
     const isNewer =
-      previous === '' ? sequenceOf(own) === sequence : sequenceOf(own) > sequenceOf(previous);
+      previous === ''
+        ? sequenceOf(own) >= sequence - partialPoints
+        : sequenceOf(own) > sequenceOf(previous);
     if (isNewer || (own === previous && !isThorough)) return this.#current;
     return previous === '' ? undefined : this.#context.slots.small.run(() => this.#open(previous));
   }

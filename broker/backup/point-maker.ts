@@ -2,16 +2,18 @@
  * Makes one recovery point. The order of its steps is what keeps a restore from skipping work (S86):
  *
  * 1. Note where each log starts, so that inputs that are deleted from now on stay in the point.
- * 2. Copy the offsets of groups and the progress of queues.
+ * 2. Copy the offsets of groups and the progress of queues, and then the topics that hold progress.
  * 3. Ask the controller who leads each log now, and that leader where it ends. Every output of the work
  *    that step 2 counts as done was written before, so it lies below these ends.
  * 4. Wait until the bucket has every log up to its end.
  *
- * A partition that fails spoils the point, but the others are still stored, and a restore can use them.
+ * A partition that fails, or waits for too long, is a gap. The others are still stored, and after a
+ * while they are published as a partial point, so that no topic can stop the backup of the rest.
  */
 
 import {
   type Catalog,
+  type Gap,
   type LogRange,
   LogRanges,
   MetadataCopy,
@@ -34,7 +36,8 @@ import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { groupsTopic, locksTopic, queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
-import { offset } from '../../proto/model/offset.ts';
+import { type Offset, offset } from '../../proto/model/offset.ts';
+import { holdsProgress } from '../../proto/model/topic-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
@@ -43,15 +46,16 @@ import type { ControllerGateway } from '../cluster/controller-gateway.ts';
 import { type MetadataSource, waitForLatestMetadata } from '../cluster/metadata-source.ts';
 import { archiveName } from '../tiering/partition-bucket.ts';
 import { type BackupBucket, indexRanges } from './backup-bucket.ts';
-import { nextSequence } from './core/catalog.ts';
+import { countPartialPoints, nextSequence } from './core/catalog.ts';
 import { copyTopic, isBackedUp, isListed, portableRecords } from './core/metadata-copy.ts';
 import {
-  type Garbage,
-  type Point,
-  rangeKey,
-  sequenceOf,
-  tieredRange,
-} from './core/recovery-point.ts';
+  completePoint,
+  findShard,
+  newestShards,
+  type PointContents,
+  partialPoint,
+} from './core/point-contents.ts';
+import { type Garbage, type Point, rangeKey, sequenceOf } from './core/recovery-point.ts';
 
 export interface PointMakerOptions {
   readonly clock: Clock;
@@ -66,6 +70,15 @@ export interface PointMakerOptions {
   readonly garbage: Garbage;
   /** Trusts no page of the previous point, and checks its copies. */
   readonly isThorough: boolean;
+  /** Undefined if the point must be complete. */
+  readonly patience: Patience | undefined;
+}
+
+export interface Patience {
+  /** How long to wait for a transaction or an upload. */
+  readonly waitMs: number;
+  /** Until this time on the monotonic clock, a gap spoils the point. */
+  readonly partialFromMs: number;
 }
 
 /** A point that is in the bucket, but not yet in the catalog. */
@@ -73,9 +86,6 @@ export interface MadePoint extends Omit<Point, 'entry'> {
   readonly page: string;
   readonly lockEpoch: number;
 }
-
-/** By `rangeKey`. */
-type Bounds = Map<string, ReadLogBoundsResponse>;
 
 const concurrentCalls = 128;
 /** Outlasts a failover, and a few failed requests to the bucket. */
@@ -86,45 +96,51 @@ const maxPageReuse = 100;
 export class PointMaker {
   readonly #options: PointMakerOptions;
   readonly #sequence: number;
-  /** The partitions that are being waited for. */
-  readonly #waits = new Map<HostedPartition, BackupBlocker>();
-  #failure: BackupBlocker | undefined;
+  /** The partitions that are being waited for. This and the other maps are by `rangeKey`. */
+  readonly #waits = new Map<string, Gap>();
+  readonly #gaps = new Map<string, Gap>();
+  readonly #stored = new Map<string, LogRange>();
 
   constructor(options: PointMakerOptions) {
     this.#options = options;
     this.#sequence = nextSequence(options.catalog);
   }
 
-  /** The partition that has spoiled the point, or else one that delays it. */
+  /** A partition that has failed, or else one that delays the point. */
   get blocker(): BackupBlocker | undefined {
-    const [wait] = this.#waits.values();
-    return this.#failure ?? wait;
+    const [[gap], [wait]] = [this.#gaps.values(), this.#waits.values()];
+    return gap ?? wait;
   }
 
-  /** Resolves to undefined if a partition has failed. Other failures reject. */
+  /** Resolves to undefined if the point has gaps and may not be partial. Other failures reject. */
   async make(): Promise<MadePoint | undefined> {
     const before = await this.#latestImage();
-    const starts = await this.#readBounds(backedUpPartitions(before));
-    const progress = await this.#copyProgress(before);
+    const starts = await this.#readBounds(backedUpPartitions(before), 'startOffset');
+    const shards = await this.#copyProgress(before);
+    const progressTopics = backedUpPartitions(await this.#latestImage()).filter(isProgress);
+    await this.#storeToEnds(progressTopics);
     const image = await this.#latestImage();
     const partitions = backedUpPartitions(image);
-    const ends = await this.#readBounds(partitions);
-    const ranges = await this.#storeLogs(partitions, starts, ends);
+    await this.#storeToEnds(partitions.filter((hosted) => !isProgress(hosted)));
     const after = await this.#latestImage();
     if (spansQuorumRecovery(before, after))
       throw new HighwaterError('STALE_METADATA', 'the quorum was recovered');
-    for (const hosted of [...coordinatorPartitions(before), ...partitions])
+    for (const hosted of [...coordinatorPartitions(before), ...progressTopics, ...partitions])
       if (!isSameHistory(hosted, after)) this.#fail(hosted, 'its history has just changed');
-    return this.#failure === undefined ? this.#write(image, progress, ranges) : undefined;
+    for (const hosted of partitions.filter(isProgress))
+      if (!this.#stored.has(keyOf(hosted))) this.#fail(hosted, 'it has just changed');
+    const gaps = [...this.#gaps.values()];
+    const attempt = { topics: image.topics.values(), starts, shards, stored: this.#stored, gaps };
+    const { previous } = this.#options;
+    if (gaps.length === 0) return this.#write(image, completePoint(attempt, previous));
+    if (previous === undefined || !this.#mayBePartial) return undefined;
+    return this.#write(image, partialPoint(attempt, previous));
   }
 
   /** Stores a topic's records without making a point. A restore finds them after those of the last one. */
-  async storeTopic(topicId: TopicId): Promise<void> {
-    const partitions = backedUpPartitions(this.#options.metadata.image).filter(
-      ({ topic }) => topic.topicId === topicId,
-    );
-    const bounds = await this.#readBounds(partitions);
-    await this.#storeLogs(partitions, bounds, bounds);
+  storeTopic(topicId: TopicId): Promise<void> {
+    const partitions = backedUpPartitions(this.#options.metadata.image);
+    return this.#storeToEnds(partitions.filter(({ topic }) => topic.topicId === topicId));
   }
 
   /** Brings the copies of compacted logs up to date, without making a point or waiting for transactions. */
@@ -132,14 +148,23 @@ export class PointMaker {
     const partitions = backedUpPartitions(this.#options.metadata.image).filter(
       ({ topic }) => !topic.settings.isTiered,
     );
-    return this.#forEach(partitions, async (hosted) => void (await this.#storeLog(hosted, 0, 0)));
+    return this.#storeLogs(partitions, new Map());
   }
 
-  async #readBounds(partitions: readonly HostedPartition[]): Promise<Bounds> {
-    const bounds: Bounds = new Map();
+  get #mayBePartial(): boolean {
+    const { clock, patience } = this.#options;
+    return patience !== undefined && clock.now() >= patience.partialFromMs;
+  }
+
+  async #readBounds(
+    partitions: readonly HostedPartition[],
+    bound: keyof ReadLogBoundsResponse,
+  ): Promise<Map<string, Offset>> {
+    const bounds = new Map<string, Offset>();
     await this.#forEach(partitions, async (hosted) => {
       const request = { ...partitionIdOf(hosted), leaderEpoch: hosted.partition.leaderEpoch };
-      bounds.set(rangeKey(request), await this.#call(hosted, brokerMethods.readLogBounds, request));
+      const response = await this.#call(hosted, brokerMethods.readLogBounds, request);
+      bounds.set(keyOf(hosted), response[bound]);
     });
     return bounds;
   }
@@ -149,9 +174,7 @@ export class PointMaker {
     const copies: ShardCopy[] = [];
     await this.#forEach(coordinatorPartitions(image), async (hosted) => {
       const [topic, { partition, uncleanEpoch = 0 }] = [hosted.topic.name, hosted.partition];
-      const last = previous?.root.shards.find(
-        (copy) => copy.topic === topic && copy.partition === partition,
-      );
+      const last = previous && findShard(newestShards(previous.root), { topic, partition });
       const { page } = await this.#call(hosted, brokerMethods.copyState, {
         ...this.#pageTarget(last?.page),
         bucketId: catalog.bucketId,
@@ -163,79 +186,69 @@ export class PointMaker {
     return copies;
   }
 
-  async #storeLogs(
-    partitions: readonly HostedPartition[],
-    starts: Bounds,
-    ends: Bounds,
-  ): Promise<LogRange[]> {
-    const ranges = new Map<HostedPartition, LogRange | undefined>();
-    await this.#forEach(partitions, async (hosted) => {
-      const key = rangeKey(partitionIdOf(hosted));
-      const end = ends.get(key)?.endOffset;
-      if (end !== undefined)
-        ranges.set(hosted, await this.#storeLog(hosted, starts.get(key)?.startOffset ?? 0, end));
-    });
-    return partitions.flatMap((hosted) => ranges.get(hosted) ?? []);
+  async #storeToEnds(partitions: readonly HostedPartition[]): Promise<void> {
+    const ends = await this.#readBounds(partitions, 'endOffset');
+    const known = partitions.filter((hosted) => ends.has(keyOf(hosted)));
+    await this.#storeLogs(known, ends);
   }
 
-  /** Waits for as long as the leader makes progress, unless the point is already spoiled. */
-  async #storeLog(
-    hosted: HostedPartition,
-    start: number,
-    end: number,
-  ): Promise<LogRange | undefined> {
+  /** Asks the leaders in rounds, so that any number of partitions that wait keep no other from its turn. */
+  async #storeLogs(
+    partitions: readonly HostedPartition[],
+    ends: ReadonlyMap<string, Offset>,
+  ): Promise<void> {
+    const { clock, patience } = this.#options;
+    let waiting = partitions;
+    let deadlineMs: number | undefined;
+    while (waiting.length > 0) {
+      await this.#forEach(waiting, (hosted) => this.#storeLog(hosted, ends.get(keyOf(hosted))));
+      waiting = waiting.filter((hosted) => this.#waits.has(keyOf(hosted)));
+      deadlineMs ??= clock.now() + (patience?.waitMs ?? Infinity);
+      const isSpoiled = this.#gaps.size > 0 && !this.#mayBePartial;
+      if (isSpoiled || clock.now() >= deadlineMs) break;
+    }
+    for (const [key, wait] of this.#waits) this.#gaps.set(key, wait);
+    this.#waits.clear();
+  }
+
+  /** Resolves to the reason for waiting, unless the log is stored. */
+  async #storeLog(hosted: HostedPartition, endOffset = offset(0)): Promise<string | undefined> {
     const { catalog, previous, garbage, isThorough } = this.#options;
     const key = { ...partitionIdOf(hosted), tierEpoch: hosted.topic.tierEpoch ?? 0 };
-    const request = {
+    const { stored, waitingFor } = await this.#call(hosted, brokerMethods.storeLog, {
       ...key,
+      endOffset,
+      isThorough,
       bucketId: catalog.bucketId,
       sequence: this.#sequence,
-      endOffset: offset(end),
+      partialPoints: countPartialPoints(catalog),
       keepFrom: garbage.keepFrom(key),
       previous: previous?.ranges.get(rangeKey(key))?.copy ?? '',
-      previousAtMs: previous?.entry.startedAtMs ?? 0,
-      isThorough,
-    };
-    do {
-      const { stored, waitingFor } = await this.#call(hosted, brokerMethods.storeLog, request);
-      if (stored !== undefined) {
-        if ((stored.copy === '') !== hosted.topic.settings.isTiered)
-          throw new HighwaterError('STALE_METADATA', 'its settings have just changed');
-        // `Garbage` relies on starts that never fall.
-        const floor = Math.max(stored.startOffset, tieredRange(previous, key)?.startOffset ?? 0);
-        const startOffset = offset(Math.min(Math.max(start, floor), stored.endOffset));
-        return { ...key, ...stored, startOffset, uncleanEpoch: hosted.partition.uncleanEpoch ?? 0 };
-      }
-      this.#waits.set(hosted, blockerOf(hosted, `it is waiting for ${waitingFor}`));
-    } while (this.#failure === undefined);
+      previousAtMs: previous?.root.completeAtMs ?? previous?.entry.startedAtMs ?? 0,
+    });
+    if (stored === undefined) return `it is waiting for ${waitingFor}`;
+    if ((stored.copy === '') !== hosted.topic.settings.isTiered)
+      throw new HighwaterError('STALE_METADATA', 'its settings have just changed');
+    const { uncleanEpoch = 0 } = hosted.partition;
+    this.#stored.set(rangeKey(key), { ...key, ...stored, uncleanEpoch });
     return undefined;
   }
 
-  /** A topic that was deleted before all its records were stored is left out. */
-  async #write(
-    image: MetadataImage,
-    progress: ShardCopy[],
-    stored: readonly LogRange[],
-  ): Promise<MadePoint> {
+  async #write(image: MetadataImage, contents: PointContents): Promise<MadePoint> {
     const { bucket, catalog, previous } = this.#options;
-    const counts = new Map<TopicId, number>();
-    for (const { topicId } of stored) counts.set(topicId, (counts.get(topicId) ?? 0) + 1);
-    const isWhole = (topic: TopicImage | undefined): boolean =>
-      topic !== undefined &&
-      (!isBackedUp(topic) || counts.get(topic.topicId) === topic.partitions.size);
-    const all = image.topics.values();
-    const topics = all.filter((topic) => isListed(topic) && isWhole(topic));
     const metadata = {
-      topics: topics.map((topic) => copyTopic(topic, image.topicDefaults)),
+      topics: contents.topics.map((topic) => copyTopic(topic, image.topicDefaults)),
       records: portableRecords(image),
     };
     const logs = {
-      ranges: stored.filter(({ topicId }) => isWhole(image.topics.get(topicId))),
-      unfinishedArchives: all
+      ranges: contents.ranges,
+      unfinishedArchives: image.topics
+        .values()
         .filter((topic) => topic.settings.isTiered && !isListed(topic))
         .map(archiveName),
     };
     const root: PointRoot = {
+      ...contents.progress,
       ownerGeneration: catalog.ownerGeneration,
       revision: image.revision,
       nextProducerId: image.nextProducerId,
@@ -245,7 +258,6 @@ export class PointMaker {
         this.#pageTarget(previous?.root.metadata),
       ),
       logs: await bucket.writePage(LogRanges, logs, this.#pageTarget(previous?.root.logs)),
-      shards: progress,
     };
     const page = await bucket.writePage(PointRoot, root, { sequence: this.#sequence });
     return { page, root, ...indexRanges(logs), lockEpoch: highestLockEpoch(image) };
@@ -256,19 +268,20 @@ export class PointMaker {
     return { sequence: this.#sequence, previous: isTrusted ? page : '' };
   }
 
+  /** A task that is not finished resolves to the reason. */
   async #forEach(
     partitions: readonly HostedPartition[],
-    task: (hosted: HostedPartition) => Promise<void>,
+    task: (hosted: HostedPartition) => Promise<string | undefined>,
   ): Promise<void> {
-    const { clock, metadata, signal } = this.#options;
+    const { clock, signal } = this.#options;
     await forEachConcurrent(partitions, concurrentCalls, async (hosted) => {
       // A call to this broker may finish without any I/O.
       await schedulerOf(clock).background.yield();
-      await task(hosted).catch((caught: unknown) => {
-        if (metadata.image.topics.has(hosted.topic.topicId))
-          this.#fail(hosted, HighwaterError.from(caught).message);
-      });
-      this.#waits.delete(hosted);
+      const reason = await task(hosted).catch((caught: unknown) =>
+        this.#fail(hosted, HighwaterError.from(caught).message),
+      );
+      if (reason === undefined) this.#waits.delete(keyOf(hosted));
+      else this.#waits.set(keyOf(hosted), gapOf(hosted, reason));
       signal.throwIfAborted();
     });
   }
@@ -284,13 +297,17 @@ export class PointMaker {
     // Thousands of partitions may be offline, and must not each use up the timeout.
     if (partitionOf(metadata.image, key.topicId, key.partition)?.leader === undefined)
       throw new HighwaterError('LEADER_NOT_AVAILABLE', 'it has no leader');
-    if (!this.#waits.has(hosted))
-      this.#waits.set(hosted, blockerOf(hosted, 'its leader has not answered'));
+    if (!this.#waits.has(rangeKey(key)))
+      this.#waits.set(rangeKey(key), gapOf(hosted, 'its leader has not answered'));
     return calls.toLeader(key, method, request, { timeoutMs: callTimeoutMs, signal });
   }
 
-  #fail(hosted: HostedPartition, reason: string): void {
-    this.#failure ??= blockerOf(hosted, reason);
+  /** A topic that has been deleted leaves no gap. */
+  #fail(hosted: HostedPartition, reason: string): undefined {
+    const key = keyOf(hosted);
+    this.#stored.delete(key);
+    if (this.#options.metadata.image.topics.has(hosted.topic.topicId) && !this.#gaps.has(key))
+      this.#gaps.set(key, gapOf(hosted, reason));
   }
 
   async #latestImage(): Promise<MetadataImage> {
@@ -300,7 +317,15 @@ export class PointMaker {
   }
 }
 
-function blockerOf({ topic, partition }: HostedPartition, reason: string): BackupBlocker {
+function keyOf(hosted: HostedPartition): string {
+  return rangeKey(partitionIdOf(hosted));
+}
+
+function isProgress({ topic }: HostedPartition): boolean {
+  return holdsProgress(topic.name, topic.settings);
+}
+
+function gapOf({ topic, partition }: HostedPartition, reason: string): Gap {
   return { topic: topic.name, partition: partition.partition, reason };
 }
 

@@ -181,15 +181,19 @@ function planTakeover(
   return takeover;
 }
 
-/** In the same log, an offset keeps its epoch, by which its consumer notices a truncation. */
-function planOffsets({ offsets, logs, partitions }: SourceTopic, isSameLog: boolean): OffsetCopy[] {
+/**
+ * In the same log, an offset keeps its epoch, by which its consumer notices a truncation. Its metadata
+ * may name later records as done, as that of a redrive does, and so goes if they may be gone (S86).
+ */
+function planOffsets(source: SourceTopic, isSameLog: boolean): OffsetCopy[] {
+  const { offsets, logs, partitions, isBehindProgress } = source;
   const known = offsets.filter(({ partition }) => partition < partitions);
   if (isSameLog) return known;
-  return known.map((copy) => ({
-    ...copy,
-    offset: rewind(copy.offset, copy.leaderEpoch, logs[copy.partition] ?? emptyArchive),
-    leaderEpoch: leaderEpoch(0),
-  }));
+  return known.map((copy) => {
+    const position = rewind(copy.offset, copy.leaderEpoch, logs[copy.partition] ?? emptyArchive);
+    const metadata = isBehindProgress || position < copy.offset ? '' : copy.metadata;
+    return { ...copy, metadata, offset: position, leaderEpoch: leaderEpoch(0) };
+  });
 }
 
 /** A partition without saved progress starts at its first record, because `latest` would skip jobs. */

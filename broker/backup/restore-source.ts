@@ -7,15 +7,20 @@ import {
   type PointEntry,
   PointRoot,
   ProgressCopy,
+  type ShardCopy,
   type TopicCopy,
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
-import { groupsTopic } from '../../proto/metadata/topic-name.ts';
+import { groupsTopic, queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { readTopicSetting } from '../../proto/model/topic-settings.ts';
+import {
+  backsUpRecords,
+  holdsProgress,
+  readTopicSettings,
+} from '../../proto/model/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { StoredBlock } from '../queue/core/share-partition.ts';
 import { parseShareKey, type ShareId, type SharePosition } from '../queue/core/share-store.ts';
@@ -28,6 +33,7 @@ import {
   openLog,
 } from './archived-log.ts';
 import type { BackupBucket } from './backup-bucket.ts';
+import { newestShards } from './core/point-contents.ts';
 import { type Point, rangeKey } from './core/recovery-point.ts';
 
 /** A point by its number, or the last one that was completed by a time. */
@@ -41,6 +47,8 @@ export interface SourceQuery {
   readonly topic: string | undefined;
   /** Leaves out the records that were uploaded after the point. */
   readonly isExact: boolean;
+  /** Takes a partial point's own offsets and queue progress, although it may lack their outputs. */
+  readonly usesNewestProgress?: boolean;
 }
 
 export interface RestoreSource {
@@ -50,6 +58,8 @@ export interface RestoreSource {
   readonly topics: readonly SourceTopic[];
   /** Objects that should exist, but are missing or unreadable. */
   readonly damage: readonly string[];
+  /** What a partial point lacks of these topics and this progress. */
+  readonly gaps: readonly string[];
 }
 
 export interface SourceTopic extends TopicCopy {
@@ -59,6 +69,8 @@ export interface SourceTopic extends TopicCopy {
   readonly offsets: readonly OffsetCopy[];
   readonly shares: readonly SourceShare[];
   readonly isDamaged: boolean;
+  /** Whether the point lacks records that its progress may refer to. */
+  readonly isBehindProgress: boolean;
 }
 
 /** One queue's progress through one partition. */
@@ -104,6 +116,11 @@ export function describePoint({ sequence, completedAtMs }: PointEntry): string {
   return `recovery point ${sequence} of ${new Date(completedAtMs).toISOString()}`;
 }
 
+/** Whether the topic's settings had its records backed up. */
+export function hasBackup({ name, config, defaults }: TopicCopy): boolean {
+  return backsUpRecords(name, readTopicSettings(config, defaults));
+}
+
 /** Finds the last point that has a topic's records, or else the last that lists it. It may have been deleted. */
 export async function findPointWith(
   bucket: BackupBucket,
@@ -121,7 +138,7 @@ export async function findPointWith(
     const [found] = selectTopics(metadata, listed?.topicId ?? topic);
     if (found === undefined && listed !== undefined) break;
     if (found === undefined) continue;
-    if (readTopicSetting(found.config, 'remote.storage.enable')) return entry;
+    if (hasBackup(found)) return entry;
     listed ??= { entry, topicId: found.topicId };
   }
   if (listed !== undefined) return listed.entry;
@@ -146,12 +163,18 @@ export async function openSource(
       `${describePoint(entry)} has no topic "${query.topic}"`,
     );
   const damage: string[] = [];
-  const { offsets, shares } = await readProgress(bucket, point, damage);
+  const { root } = point;
+  const shards = query.usesNewestProgress ? newestShards(root) : root.shards;
+  const { offsets, shares } = await readProgress(bucket, shards, damage);
+  const lacking = new Set(root.gaps.map(({ topic }) => topic));
   const topics: SourceTopic[] = [];
   await forEachConcurrent(selected, 8, async (topic) => {
-    const { topicId } = topic;
-    const ranges = await findRanges(bucket, point, topic, query.isExact);
-    const { logs, problems } = await openLogs(bucket, topic, ranges, query.isExact);
+    const { topicId, name, config, defaults } = topic;
+    // Later progress may count work as done whose outputs were never uploaded (S86).
+    const isExact = query.isExact || holdsProgress(name, readTopicSettings(config, defaults));
+    const ranges = await findRanges(bucket, point, topic, isExact);
+    const { logs, problems } = await openLogs(bucket, topic, ranges, isExact);
+    const isPartial = shards !== root.shards && lacking.has(name);
     for (const problem of problems) damage.push(problem);
     topics.push({
       ...topic,
@@ -161,12 +184,14 @@ export async function openSource(
       offsets: offsets.get(topicId) ?? [],
       shares: shares.get(topicId) ?? [],
       isDamaged: problems.length > 0,
+      isBehindProgress: isPartial || problems.length > 0 || logs.length < topic.partitions,
     });
   });
   return {
     point,
     metadata,
     damage: damage.sort(),
+    gaps: describeGaps(root, selected, query),
     topics: topics.sort((a, b) => (a.name < b.name ? -1 : 1)),
   };
 }
@@ -200,9 +225,25 @@ function selectTopics({ topics }: MetadataCopy, wanted: string | undefined): rea
     : topics.filter(({ name, topicId }) => name === wanted || topicId === wanted).slice(0, 1);
 }
 
-async function readProgress(bucket: BackupBucket, { root }: Point, damage: string[]) {
+function describeGaps(
+  { gaps, completeAtMs = 0 }: PointRoot,
+  topics: readonly TopicCopy[],
+  { usesNewestProgress }: SourceQuery,
+): string[] {
+  const names = new Set(topics.map(({ name }) => name));
+  if (usesNewestProgress) names.add(groupsTopic).add(queuesTopic);
+  const since = new Date(completeAtMs).toISOString();
+  return gaps
+    .filter(({ topic }) => names.has(topic))
+    .map(
+      ({ topic, partition, reason }) =>
+        `some or all of what was written to ${topic}/${partition} after ${since}, which the point could not store: ${reason}`,
+    );
+}
+
+async function readProgress(bucket: BackupBucket, shards: readonly ShardCopy[], damage: string[]) {
   const copies: ProgressCopy[] = [];
-  await forEachConcurrent(root.shards.entries(), 4, async ([index, { topic, page }]) => {
+  await forEachConcurrent(shards.entries(), 4, async ([index, { topic, page }]) => {
     const subject =
       topic === groupsTopic ? 'the offsets of some groups' : 'the progress of some queues';
     const report = onDamage((message) => damage.push(`${subject}: ${message}`));

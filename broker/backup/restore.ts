@@ -46,6 +46,7 @@ import {
 } from './restore-plan.ts';
 import {
   describePoint,
+  hasBackup,
   offerEarlierPoint,
   openSource,
   type PointChoice,
@@ -104,6 +105,8 @@ export interface RestoreOptions extends RestoreReport {
   readonly isForced: boolean;
   /** Moves the groups and queues of existing topics, and does nothing else. */
   readonly isProgressOnly: boolean;
+  /** See `SourceQuery`. */
+  readonly usesNewestProgress: boolean;
   /** Finishes without whatever cannot be restored. */
   readonly acceptsLoss: boolean;
   readonly note: (line: string) => void;
@@ -128,7 +131,9 @@ export class Restore {
   readonly #catalog: Catalog;
   readonly #target: RestoreTarget;
   readonly #options: RestoreOptions;
+  /** Losses keep the topics closed unless they are accepted. Omissions are only reported. */
   #lossCount = 0;
+  #omissionCount = 0;
 
   private constructor(preparation: Preparation, target: RestoreTarget, options: RestoreOptions) {
     this.source = preparation.source;
@@ -183,7 +188,8 @@ export class Restore {
     const conflicts = this.plans.filter(({ action }) => action === 'conflict');
     // Only a whole cluster is expected to have topics that are not backed up.
     const empty = this.plans.filter(
-      ({ action }) => action === 'create' && this.#options.topic !== undefined,
+      ({ action, source }) =>
+        action === 'create' && !hasBackup(source) && this.#options.topic !== undefined,
     );
     return [
       ...this.source.damage,
@@ -203,7 +209,7 @@ export class Restore {
     return adviseOn(this.#bucket, this.#catalog, this.source.point.entry, this.#options);
   }
 
-  /** Resolves to the number of accepted losses. Rejects, leaving the topics guarded, if there are others. */
+  /** Resolves to the number of things that are missing. Rejects, leaving the topics guarded, at a loss that is not accepted. */
   async run(): Promise<number> {
     const { topic, isProgressOnly } = this.#options;
     const isWhole = topic === undefined && !isProgressOnly;
@@ -232,7 +238,7 @@ export class Restore {
     if (isWhole) await this.#target.restoreAcls(records);
     if (isWhole && this.#options.takesOver)
       await finishRestore(this.#bucket, this.#target.clusterId);
-    return this.#lossCount;
+    return this.#lossCount + this.#omissionCount + this.source.gaps.length;
   }
 
   /** Resolves to a lock epoch that no other cluster has used. */
@@ -364,12 +370,17 @@ export class Restore {
         }
       },
     );
-    for (const [queue, { code, message }] of refusals)
+    for (const [queue, { code, message }] of refusals) {
+      const subject = `the progress of queue "${queue}" in "${topic}"`;
       if (code === 'UNKNOWN_QUEUE')
-        this.#options.warn(
-          `queue "${queue}" does not exist here, so its progress in "${topic}" is left out`,
-        );
-      else this.#miss(`the progress of queue "${queue}" in "${topic}": ${message}`);
+        this.#omit(`${subject}, because it does not exist here; a new one would repeat its jobs`);
+      else this.#miss(`${subject}: ${message}`);
+    }
+  }
+
+  #omit(omission: string): void {
+    this.#omissionCount++;
+    this.#options.miss(omission);
   }
 
   #miss(loss: string): void {

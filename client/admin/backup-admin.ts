@@ -19,6 +19,8 @@ export interface RecoveryPointInfo {
   readonly completedAtMs: number;
   /** Set while the point is kept regardless of its age, such as to `an unclean election`. */
   readonly holdReason?: string | undefined;
+  /** Set in a partial point, to the number of partitions whose newest changes it lacks. */
+  readonly gapCount?: number | undefined;
 }
 
 /** Options for {@link BackupAdmin.create}. */
@@ -100,7 +102,7 @@ export function judgeBackup(reports: readonly BackupStatus[]) {
   const state =
     ageMs === undefined
       ? 'This cluster has no recovery point'
-      : `The newest recovery point is ${describeAge(ageMs)} old`;
+      : `The newest complete recovery point is ${describeAge(ageMs)} old`;
   const cause = status.isCoordinator
     ? describeBlocker(blocker)
     : 'check that the active broker with the lowest ID has remote-storage';

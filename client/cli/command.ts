@@ -79,6 +79,8 @@ export const exitCodes = {
   checkFailed: 4,
   /** `cluster health` found partitions that reject reads or writes. */
   unavailable: 5,
+  /** A restore or a promotion has finished without something that it lists. */
+  incomplete: 6,
   /** Ended by SIGINT. */
   interrupted: 130,
 } as const;

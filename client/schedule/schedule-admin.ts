@@ -1,5 +1,7 @@
 /** Lists schedules. Brokers do not know them, so this reads their state topics and their locks. */
+
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { defaultStateTopic } from '../../proto/model/topic-settings.ts';
 import { forwardAbort, throwIfAborted } from '../../proto/runtime/abort.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
@@ -8,13 +10,7 @@ import { isDenial } from '../errors.ts';
 import type { LockAdmin, LockInfo, LockSummary } from '../lock/lock-admin.ts';
 import { Reader } from '../reader/reader.ts';
 import { rejectUnknownOptions, validateOptions, withDurations } from '../validation.ts';
-import {
-  defaultStateTopic,
-  isScheduleName,
-  lockSuffix,
-  lockValuePrefix,
-  parseState,
-} from './schedule-state.ts';
+import { isScheduleName, lockSuffix, lockValuePrefix, parseState } from './schedule-state.ts';
 
 /** Options for {@link ScheduleAdmin.list}. */
 export interface ListSchedulesOptions extends RequestOptions {

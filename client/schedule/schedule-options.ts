@@ -1,4 +1,6 @@
 /** The options of a schedule, and their validation. */
+
+import { defaultStateTopic } from '../../proto/model/topic-settings.ts';
 import type { Duration } from '../../proto/model/units.ts';
 import { copyValidRecord, type ProducerRecord } from '../records/producer-record.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
@@ -11,7 +13,7 @@ import {
 } from '../validation.ts';
 import type { NextTime } from './core/occurrences.ts';
 import { parseCron } from './cron.ts';
-import { defaultStateTopic, isScheduleName, lockSuffix } from './schedule-state.ts';
+import { isScheduleName, lockSuffix } from './schedule-state.ts';
 
 /** Options for {@link Client.schedule}: the record to produce, and when. */
 export type ScheduleOptions<T extends string | Topic = string> = RecordFor<T> & {

@@ -1,7 +1,6 @@
 /** The records of a state topic. Each has a schedule's name as its key, and JSON as its value. */
 import type { SchedulePosition } from './core/occurrences.ts';
 
-export const defaultStateTopic = 'highwater.schedules';
 /** Ends the name of a schedule's lock. */
 export const lockSuffix = '.schedule';
 /** Starts the value of a schedule's lock, by which a listing finds its state topic. */

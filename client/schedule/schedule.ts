@@ -1,25 +1,22 @@
 /** One instance of a schedule: it waits for the lock, produces while it has it, and starts over after an error. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { readTopicSettings } from '../../proto/model/topic-settings.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { Admin } from '../admin/admin.ts';
 import { describeCause } from '../client-log.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';
 import type { ClientContext } from '../context/client-context.ts';
-import { awaitTopic } from '../context/topic-lookup.ts';
 import { isDenial } from '../errors.ts';
 import type { Lock } from '../lock/lock.ts';
 import type { LockManager, LockOptions } from '../lock/lock-manager.ts';
 import type { ScheduleSettings } from './schedule-options.ts';
 import { lockValuePrefix } from './schedule-state.ts';
+import { prepareTopics } from './schedule-topics.ts';
 import { ScheduleWriter } from './schedule-writer.ts';
 
 const closeTimeoutMs = 5_000;
 /** A sleeping holder notices a lost lock or a jump of the wall clock within this time. */
 const maxSleepMs = 1_000;
-/** Small segments, because each takeover reads all that is not compacted. */
-const stateTopicConfig = { 'cleanup.policy': 'compact', 'segment.bytes': 1024 * 1024 } as const;
 
 /** This process's part in a schedule, from {@link Client.schedule}. It retries every failure until it is closed. */
 export class Schedule implements AsyncDisposable {
@@ -70,7 +67,7 @@ export class Schedule implements AsyncDisposable {
    */
   async start(admin: Admin): Promise<void> {
     try {
-      await this.#prepareTopics(admin);
+      await prepareTopics(this.#context, admin, this.#settings, this.#stop.signal);
       const lock = await this.#locks.tryAcquire(this.#settings.id, this.#lockOptions);
       if (lock !== undefined)
         await this.#takeOver(lock).catch((caught: unknown) => {
@@ -101,25 +98,6 @@ export class Schedule implements AsyncDisposable {
     await this.#closeDeadline.wait(this.#running);
     await this.#closeDeadline.wait(this.#stepDown());
     this.#onClosed();
-  }
-
-  async #prepareTopics(admin: Admin): Promise<void> {
-    const { record, stateTopic: name } = this.#settings;
-    const { signal } = this.#stop;
-    const find = () => this.#context.metadata.view.topicsByName.get(name);
-    await awaitTopic(this.#context, record.topic, { signal });
-    if (find() === undefined)
-      await admin.createTopic(
-        { name, partitions: 1, config: stateTopicConfig, ifNotExists: true },
-        { signal },
-      );
-    await awaitTopic(this.#context, name, { signal });
-    const state = find();
-    if (state !== undefined && readTopicSettings(state.config, state.defaults).deletes)
-      throw new HighwaterError(
-        'INVALID_CONFIG',
-        `retention would delete the progress of schedules from topic "${name}"; set its cleanup.policy to compact, or choose another stateTopic`,
-      );
   }
 
   async #run(): Promise<void> {

@@ -60,7 +60,9 @@ export const locksTopic = '__locks';
 /** The internal topic that stores the delivery state of queues. */
 export const queuesTopic = '__queues';
 
+export const systemTopics = [groupsTopic, transactionsTopic, locksTopic, queuesTopic];
+
 /** Whether brokers create this topic for internal use. */
 export function isSystemTopic(name: string): boolean {
-  return [groupsTopic, transactionsTopic, locksTopic, queuesTopic].includes(name);
+  return systemTopics.includes(name);
 }

@@ -209,6 +209,12 @@ const appliedDefinitions = {
     60_000,
     'How long committed records of a tiered topic may wait to fill an object before they are uploaded. Each recovery point also uploads them.',
   ),
+  'backup.progress': {
+    type: { kind: 'boolean' },
+    default: 'false',
+    description:
+      'Marks a compacted topic whose records say how far some work has come, such as the state topic of a schedule. Every recovery point has it, as it was before the point read the ends of the other topics. `highwater.schedules` needs no mark.',
+  },
   'errors.deadletterqueue.group.enable': {
     type: { kind: 'boolean' },
     default: 'false',
@@ -273,6 +279,8 @@ export interface TopicSettings {
   /** `remote.storage.enable` is set, so the topic is either tiered or, if compacted, backed up. */
   readonly remoteStorage: boolean;
   readonly isTiered: boolean;
+  /** Use `holdsProgress` to find out whether a topic is backed up as progress. */
+  readonly isMarkedAsProgress: boolean;
   /** The limits on the brokers' disks, which differ from the two above only in a tiered topic. */
   readonly localRetentionMs: number | undefined;
   readonly localRetentionBytes: number | undefined;
@@ -375,6 +383,7 @@ export function readTopicSettings(
     retentionBytes: limit('retention.bytes'),
     remoteStorage,
     isTiered,
+    isMarkedAsProgress: read('backup.progress'),
     localRetentionMs: localLimit('retention.ms'),
     localRetentionBytes: localLimit('retention.bytes'),
     uploadIntervalMs: read('remote.upload.interval.ms'),
@@ -444,6 +453,19 @@ export function findLimitConflict(settings: TopicSettings): string | undefined {
     if ((local ?? Infinity) > (total ?? Infinity))
       return `local.${name}=${local ?? -1} keeps more than ${name}=${total}; lower it, or raise ${name}`;
   return undefined;
+}
+
+/** Where schedules store their positions, unless they name another topic. */
+export const defaultStateTopic = 'highwater.schedules';
+
+/** Whether the topic's records claim that other logs have something, as the offsets of a group do. */
+export function holdsProgress(name: string, settings: TopicSettings): boolean {
+  return settings.compacts && (settings.isMarkedAsProgress || name === defaultStateTopic);
+}
+
+/** Whether a cluster with a bucket backs up the topic's records. */
+export function backsUpRecords(name: string, settings: TopicSettings): boolean {
+  return settings.remoteStorage || holdsProgress(name, settings);
 }
 
 /** The min ISR of a partition, capped at its replica count (rule B3.19). */

@@ -52,6 +52,7 @@ import type * as QueueStorage from '../sim/scenarios/queue-storage.ts';
 import type * as Workers from '../sim/scenarios/queue-workers.ts';
 import type * as Queues from '../sim/scenarios/queue-workload.ts';
 import type * as Topic from '../sim/scenarios/replicated-topic.ts';
+import type * as Restored from '../sim/scenarios/restored-features.ts';
 import type * as Schedules from '../sim/scenarios/schedule-faults.ts';
 import type * as SlowCommits from '../sim/scenarios/slow-commits.ts';
 import type * as StateQuotas from '../sim/scenarios/state-quotas.ts';
@@ -493,6 +494,13 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectOffsetsFollowHistory(module.tiered),
     (module) => module.expectOffsetsFollowHistory(module.compacted),
     (module) => module.expectEndsFollowOffsets(),
+  ]),
+  scenarioHarness<typeof Restored>('backup', 'test/sim/scenarios/restored-features.ts', [
+    (module) => module.expectProgressPrecedesEnds(),
+    (module) => module.expectDeadJobsListed(false),
+    (module) => module.expectPartialPointSkipsNothing(false),
+    (module) => module.expectNoTickSkipped('highwater.schedules', 1_800),
+    (module) => module.expectNoTickSkipped('billing.state', 6_000),
   ]),
   {
     name: 'backup-simulator',

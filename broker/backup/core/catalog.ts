@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - Only the owner adds or drops points, and only a takeover changes the owner (S88).
- * - The newest point, the horizon and every held point stay listed (S87).
+ * - The newest point, the newest complete one, the horizon and every held point stay listed (S87).
  * - The horizon and the lock epoch only increase.
  */
 
@@ -64,6 +64,15 @@ export function nextSequence({ points }: Catalog): number {
   return (points.at(-1)?.sequence ?? 0) + 1;
 }
 
+export function newestComplete(points: readonly PointEntry[]): PointEntry | undefined {
+  return points.findLast(({ gapCount }) => gapCount === undefined);
+}
+
+/** The number of points that have been published since the last complete one. */
+export function countPartialPoints(catalog: Catalog): number {
+  return nextSequence(catalog) - 1 - (newestComplete(catalog.points)?.sequence ?? 0);
+}
+
 /**
  * Adds a point, and drops those that have expired. The point may share objects with its predecessor,
  * and has pinned the others only against the points before it, so no other may have come between.
@@ -77,7 +86,10 @@ export function publishPoint(catalog: Catalog, publication: Publication): Catalo
   const earlier = undoClockJump(points, entry.completedAtMs);
   // Another broker's clock may have been a little ahead, or this one may be behind.
   const completedAtMs = Math.max(entry.completedAtMs, (earlier.at(-1)?.completedAtMs ?? 0) + 1);
-  const expired = earlier.findLast((point) => point.completedAtMs <= cutoffMs);
+  const kept = newestComplete([...earlier, entry])?.sequence ?? 0;
+  const expired = earlier.findLast(
+    (point) => point.completedAtMs <= cutoffMs && point.sequence <= kept,
+  );
   const horizon = Math.max(catalog.horizon, expired?.sequence ?? 0);
   return withoutExpired({
     ...catalog,
@@ -154,10 +166,12 @@ function withoutExpired(catalog: Catalog): Catalog {
 function thin(points: readonly PointEntry[], horizon: number): readonly PointEntry[] {
   if (points.filter(({ sequence }) => sequence >= horizon).length <= maxPoints) return points;
   const nowMs = points.at(-1)?.completedAtMs ?? 0;
+  const complete = newestComplete(points);
   let cheapest = { index: -1, cost: Infinity };
   for (const [index, point] of points.entries()) {
     const [before, after] = [points[index - 1], points[index + 1]];
-    const isKept = point.sequence <= horizon || point.holdReason !== undefined;
+    const isKept =
+      point.sequence <= horizon || point.holdReason !== undefined || point === complete;
     if (before === undefined || after === undefined || isKept) continue;
     const gapMs = after.completedAtMs - before.completedAtMs;
     const cost =

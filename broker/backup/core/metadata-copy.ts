@@ -7,6 +7,7 @@ import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { allBrokers } from '../../../proto/model/broker-settings.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { TopicCopy } from '../../../proto/model/recovery-point.ts';
+import { backsUpRecords } from '../../../proto/model/topic-settings.ts';
 import { topicState } from '../../../proto/model/topic-state.ts';
 
 /** A topic that is being restored is left out, so that its incomplete state is never taken for a backup. */
@@ -16,7 +17,7 @@ export function isListed({ isInternal, settings }: TopicImage): boolean {
 
 /** Whether a recovery point has the topic's records too. */
 export function isBackedUp(topic: TopicImage): boolean {
-  return topic.settings.remoteStorage && isListed(topic);
+  return backsUpRecords(topic.name, topic.settings) && isListed(topic);
 }
 
 export function copyTopic(

@@ -34,12 +34,12 @@ export function sequenceOf(name: string): number {
 }
 
 export function pagesOf({ entry, root }: Pick<Point, 'entry' | 'root'>): string[] {
-  const progress = root.shards.map(({ page }) => page).filter((page) => page !== '');
+  const progress = [...root.shards, ...root.newerShards].flatMap(({ page }) => page || []);
   return [entry.page, root.metadata, root.logs, ...progress];
 }
 
 /** The point's range of a tiered partition, unless that belongs to another archive. */
-export function tieredRange(
+function tieredRange(
   point: Point | undefined,
   key: TopicIdPartition & Pick<LogRange, 'tierEpoch'>,
 ): LogRange | undefined {

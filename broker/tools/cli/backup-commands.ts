@@ -13,7 +13,9 @@ import { plural } from '../../../client/cli/output.ts';
 import type { RecoveryPoint } from '../../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ClusterId } from '../../../proto/model/ids.ts';
-import { readCatalog } from '../../backup/restore-source.ts';
+import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
+import { backsUpRecords, readTopicSettings } from '../../../proto/model/topic-settings.ts';
+import { hasBackup, readCatalog } from '../../backup/restore-source.ts';
 import { checkOwnerIsGone, takeOverBucket } from '../../backup/takeover.ts';
 import { verifyBucket } from '../../backup/verify.ts';
 import {
@@ -24,6 +26,7 @@ import {
   megabytes,
   parsePointChoice,
   printPoint,
+  printWarning,
   progressReporter,
   sourceUrl,
   warnOfTopicsWithoutRecords,
@@ -48,12 +51,13 @@ export const backupListCommand: Command = {
         : (await withBucket(context, url, readCatalog)).points;
     const nowMs = commandClock(context).wall();
     output.rows(
-      ['point', 'time', 'age', 'cluster', 'heldFor'],
-      points.map(({ sequence, completedAtMs, clusterId, holdReason }) => ({
+      ['point', 'time', 'age', 'cluster', 'gaps', 'heldFor'],
+      points.map(({ sequence, completedAtMs, clusterId, gapCount, holdReason }) => ({
         point: sequence,
         time: new Date(completedAtMs).toISOString(),
         age: describeAge(nowMs - completedAtMs),
         cluster: clusterId,
+        gaps: gapCount,
         heldFor: holdReason,
       })),
     );
@@ -86,7 +90,10 @@ export const backupNowCommand: Command = {
         },
       });
       const names = (await admin.listTopics({ signal }))
-        .filter(({ isInternal, config }) => !isInternal && config['remote.storage.enable'] !== true)
+        .filter(
+          ({ name, isInternal, config }) =>
+            !isInternal && !backsUpRecords(name, readTopicSettings(encodeTopicConfig(config))),
+        )
         .map(({ name }) => name);
       warnOfTopicsWithoutRecords(context, names);
       const time = new Date(point.completedAtMs).toISOString();
@@ -195,8 +202,9 @@ async function runVerify(context: CommandContext): Promise<number> {
   }
   warnOfTopicsWithoutRecords(
     context,
-    topics.filter(({ logs }) => logs.length === 0).map(({ name }) => name),
+    topics.filter((topic) => !hasBackup(topic)).map(({ name }) => name),
   );
+  for (const gap of source?.gaps ?? []) printWarning(context, `this partial point lacks ${gap}`);
   for (const problem of problems) output.result(`Problem: ${problem}`, { problem });
   output.print(
     `Checked ${plural(rows.length, 'partition')} and found ${plural(problems.length, 'problem')}.`,

@@ -21,6 +21,7 @@ import type { BackupBucket } from '../../backup/backup-bucket.ts';
 import { Restore, type RestoreOptions } from '../../backup/restore.ts';
 import { unfinishedTopics } from '../../backup/restore-choice.ts';
 import { isRebuilt, type TopicPlan } from '../../backup/restore-plan.ts';
+import { hasBackup } from '../../backup/restore-source.ts';
 import {
   atOption,
   bucketName,
@@ -61,6 +62,11 @@ const restoreOptions: readonly CommandOption[] = [
     name: 'progress-only',
     description:
       'Only move the groups and queues of existing topics back to the recovery point. Needs --at.',
+  },
+  {
+    name: 'newest-progress',
+    description:
+      'Continue groups and queues where a partial point found them, instead of at the last complete point. Work whose outputs the point lacks is then skipped.',
   },
   {
     name: 'restart',
@@ -140,6 +146,7 @@ function parseOptions(context: CommandContext): Omit<RestoreOptions, 'onProgress
     takesOver: context.has('take-over'),
     isForced: context.has('force'),
     isProgressOnly: context.has('progress-only'),
+    usesNewestProgress: context.has('newest-progress'),
     acceptsLoss: context.has('accept-loss'),
     note: (line) => output.note(line),
     warn: (warning) => printWarning(context, warning),
@@ -178,12 +185,13 @@ async function restoreFrom(
   });
   if (options.topic !== undefined) checkOnlyTopic(restore.plans[0]);
   printPlan(context, restore);
-  for (const loss of restore.losses) options.miss(loss);
+  const missing = [...restore.losses, ...restore.source.gaps];
+  for (const item of missing) options.miss(item);
   if (context.has('dry-run')) {
     if (restore.source.damage.length > 0)
       output.note(`To restore everything, ${await restore.advise()}.`);
     output.result('This was a dry run. Nothing was changed.', { restored: false });
-    return restore.losses.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
+    return missing.length === 0 ? exitCodes.ok : exitCodes.checkFailed;
   }
   const losses = await restore.run().catch((error: unknown) => {
     output.note(
@@ -197,7 +205,7 @@ async function restoreFrom(
       ? 'The restore is complete.'
       : 'The restore has finished without what is listed as missing.';
   output.result(outcome, { restored: true, losses });
-  return exitCodes.ok;
+  return losses === 0 ? exitCodes.ok : exitCodes.incomplete;
 }
 
 function checkOnlyTopic(plan: TopicPlan | undefined): void {
@@ -235,9 +243,19 @@ function printPlan(context: CommandContext, { source, plans }: Restore): void {
   output.print('');
   warnOfTopicsWithoutRecords(
     context,
-    plans.filter(({ action }) => action === 'create').map(({ source }) => source.name),
+    plans
+      .filter(({ action, source }) => action === 'create' && !hasBackup(source))
+      .map(({ source }) => source.name),
     ', so those topics are restored empty',
   );
+  const { completeAtMs } = source.point.root;
+  if (completeAtMs !== undefined)
+    printWarning(
+      context,
+      context.has('newest-progress')
+        ? 'this point is partial, so groups and queues may skip work whose outputs are listed as missing'
+        : `this point is partial, so groups, queues and schedules go back to the last complete one, of ${new Date(completeAtMs).toISOString()}. If no work has its outputs in what is listed as missing, --newest-progress repeats less`,
+    );
   for (const plan of plans)
     for (const warning of warnings(plan, commandClock(context).wall()))
       printWarning(context, warning);

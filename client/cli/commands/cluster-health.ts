@@ -80,7 +80,9 @@ function createReporter(context: CommandContext): Reporter {
     const time = new Date(clock.wall()).toISOString();
     const ageMs = backup?.ageMs;
     const isAgeShown = ageMs === undefined || news !== text;
-    const age = isAgeShown ? '' : `\n  The newest recovery point is ${describeAge(ageMs)} old.`;
+    const age = isAgeShown
+      ? ''
+      : `\n  The newest complete recovery point is ${describeAge(ageMs)} old.`;
     if (isWaiting && !isFinal) output.note(`Waiting: ${[...problems, ...notes].join(' ')}`);
     else if (output.isJson)
       output.value({ time, status, problems, notes, ...(backup && { recoveryPointAgeMs: ageMs }) });

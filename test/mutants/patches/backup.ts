@@ -3,6 +3,7 @@ import type { Mutant } from '../patch.ts';
 
 const catalog = 'broker/backup/core/catalog.ts';
 const points = 'broker/backup/core/recovery-point.ts';
+const contents = 'broker/backup/core/point-contents.ts';
 const policy = 'broker/backup/core/copy-policy.ts';
 const maker = 'broker/backup/point-maker.ts';
 const leader = 'broker/backup/leader-backups.ts';
@@ -18,8 +19,14 @@ export const backupMutants: readonly Mutant[] = [
     patches: [
       {
         file: maker,
-        find: 'const ends = await this.#readBounds(partitions)',
-        replace: 'const ends = starts',
+        find: 'const shards = await this.#copyProgress(before);',
+        replace: '',
+      },
+      {
+        file: maker,
+        find: 'const after = await this.#latestImage();',
+        replace:
+          'const shards = await this.#copyProgress(before); const after = await this.#latestImage();',
       },
     ],
   },
@@ -54,10 +61,90 @@ export const backupMutants: readonly Mutant[] = [
     patches: [
       {
         file: maker,
-        find: 'this.#failure === undefined ? this.#write(image, progress, ranges) : undefined',
-        replace: 'this.#write(image, progress, ranges)',
+        find: 'if (gaps.length === 0) return',
+        replace: 'return',
       },
     ],
+  },
+  {
+    name: 'backup/partial-point-advances-groups',
+    rule: 'S86',
+    breaks: 'A partial point has progress whose outputs may be in its gaps.',
+    patches: [{ file: contents, find: 'shards: previous.root.shards,', replace: 'shards,' }],
+  },
+  {
+    name: 'backup/partial-point-advances-schedules',
+    rule: 'S86',
+    breaks: 'A partial point has the newest positions of schedules.',
+    patches: [
+      {
+        file: contents,
+        find: 'holdsProgress(name, settings) ? undefined : stored.get(key)',
+        replace: 'stored.get(key)',
+      },
+    ],
+  },
+  {
+    name: 'backup/partial-point-drops-inputs',
+    rule: 'S86',
+    breaks: 'A partial point leaves out the inputs that were deleted since the last complete one.',
+    patches: [
+      {
+        file: contents,
+        find: 'ranges: topics.flatMap((topic) => fill(topic, attempt, previous))',
+        replace:
+          'ranges: topics.flatMap((topic) => fill(topic, attempt, previous)).map((range) => startAt(range, previous, attempt.starts.get(rangeKey(range))))',
+      },
+    ],
+  },
+  {
+    name: 'backup/progress-topics-last',
+    rule: 'S86',
+    breaks: 'A point copies the positions of schedules after it has read the ends of the logs.',
+    patches: [
+      {
+        file: maker,
+        find: 'const after = await this.#latestImage();',
+        replace:
+          'await this.#storeToEnds(progressTopics); const after = await this.#latestImage();',
+      },
+    ],
+  },
+  {
+    name: 'backup/restore-later-progress',
+    rule: 'S86',
+    breaks: 'A restore includes the positions of schedules that were uploaded after its point.',
+    patches: [
+      {
+        file: 'broker/backup/restore-source.ts',
+        find: 'query.isExact || holdsProgress(name, readTopicSettings(config, defaults))',
+        replace: 'query.isExact',
+      },
+    ],
+  },
+  {
+    name: 'backup/keep-stale-metadata',
+    rule: 'S86',
+    breaks: 'A restored offset keeps metadata that describes records which are gone.',
+    patches: [
+      {
+        file: plan,
+        find: "isBehindProgress || position < copy.offset ? '' : copy.metadata",
+        replace: 'copy.metadata',
+      },
+    ],
+  },
+  {
+    name: 'backup/expire-complete-point',
+    rule: 'S87',
+    breaks: 'The newest complete point expires while later ones are partial.',
+    patches: [{ file: catalog, find: '&& point.sequence <= kept', replace: '' }],
+  },
+  {
+    name: 'backup/hide-gaps',
+    rule: 'S91',
+    breaks: 'A restore from a partial point reports success.',
+    patches: [{ file: restore, find: '+ this.source.gaps.length', replace: '' }],
   },
   {
     name: 'backup/ignore-divergence',

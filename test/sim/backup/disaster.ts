@@ -59,6 +59,7 @@ export async function prepareRestore(
     takesOver: true,
     isForced: false,
     isProgressOnly: false,
+    usesNewestProgress: false,
     acceptsLoss: false,
     note: () => undefined,
     warn: add,
@@ -79,4 +80,19 @@ export async function readValues(client: Client, topic: string): Promise<string[
   }))
     values.push(String(record.value));
   return values;
+}
+
+/** Counts the distinct occurrences of a schedule that runs every second, and finds those that are left out. */
+export async function readTicks(client: Client, topic: string) {
+  const times = new Set<number>();
+  const reader = client.reader({ topic, from: 'earliest', follow: false, session: new Session() });
+  for await (const record of reader) {
+    const time = record.header('highwater.schedule.time');
+    if (time) times.add(Date.parse(time.toString()));
+  }
+  const lastMs = Math.max(...times);
+  const skipped: string[] = [];
+  for (let timeMs = Math.min(...times); timeMs < lastMs; timeMs += 1_000)
+    if (!times.has(timeMs)) skipped.push(new Date(timeMs).toISOString());
+  return { count: times.size, lastMs, skipped };
 }

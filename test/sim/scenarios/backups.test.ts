@@ -166,7 +166,7 @@ describe('a recovery point', () => {
       scene.cluster.bucket.behavior = () => outage;
       await scene.world.sleep(6_000);
       expect((await scene.admin.health()).problems).toEqual([
-        expect.stringMatching(/^The newest recovery point is 6 s old: cannot get catalog/),
+        expect.stringMatching(/^The newest complete recovery point is 6 s old: cannot get catalog/),
       ]);
       scene.cluster.bucket.behavior = () => promptResponse;
       await scene.until(

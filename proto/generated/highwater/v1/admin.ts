@@ -740,6 +740,8 @@ export interface RecoveryPoint {
   readonly completedAtMs: number;
   /** Set while the point is kept regardless of its age. */
   readonly holdReason?: string | undefined;
+  /** Set in a partial point, to the number of partitions whose newest changes it lacks. */
+  readonly gapCount?: number | undefined;
 }
 
 export const RecoveryPoint = {
@@ -749,6 +751,7 @@ export const RecoveryPoint = {
     if (message.startedAtMs !== 0) writeVarint64(writer.uint32(24), 'uint64', message.startedAtMs);
     if (message.completedAtMs !== 0) writeVarint64(writer.uint32(32), 'uint64', message.completedAtMs);
     if (message.holdReason !== undefined) writer.uint32(42).string(message.holdReason);
+    if (message.gapCount !== undefined) writer.uint32(48).uint32(message.gapCount);
     return writer;
   },
   encode(message: RecoveryPoint): readonly Uint8Array[] {
@@ -760,6 +763,7 @@ export const RecoveryPoint = {
     let startedAtMs_: number = 0;
     let completedAtMs_: number = 0;
     let holdReason_: string | undefined = undefined;
+    let gapCount_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -768,11 +772,12 @@ export const RecoveryPoint = {
         case 24: startedAtMs_ = readVarint64(reader, 'uint64', 'started_at_ms'); break;
         case 32: completedAtMs_ = readVarint64(reader, 'uint64', 'completed_at_ms'); break;
         case 42: holdReason_ = countValue(readName(reader, 'hold_reason')); break;
+        case 48: gapCount_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, clusterId: clusterId_, startedAtMs: startedAtMs_, completedAtMs: completedAtMs_, holdReason: holdReason_ };
+    return { sequence: sequence_, clusterId: clusterId_, startedAtMs: startedAtMs_, completedAtMs: completedAtMs_, holdReason: holdReason_, gapCount: gapCount_ };
   },
   decode(bytes: Uint8Array): RecoveryPoint {
     return decodeMessage('RecoveryPoint', bytes, (reader) => RecoveryPoint.read(reader, reader.len));
@@ -980,7 +985,7 @@ export const HoldRecoveryPointResponse = {
 export interface BackupStatus {
   /** Whether this is the broker that makes the recovery points. */
   readonly isCoordinator: boolean;
-  /** The time since the cluster's newest point began. Absent if it has none. */
+  /** The time since the cluster's newest complete point began. Absent if it has none. */
   readonly ageMs?: number | undefined;
   /** The next point is long overdue, or cannot be made without an operator. */
   readonly isFailing: boolean;

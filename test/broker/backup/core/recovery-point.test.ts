@@ -33,6 +33,8 @@ function point(sequence: number, range?: Partial<LogRange>, root?: Partial<Point
       ownerGeneration: 2,
       revision: revision(20),
       nextProducerId: 0,
+      gaps: [],
+      newerShards: [],
       metadata: '1-metadata',
       logs: `${sequence}-logs`,
       shards: [progress],

@@ -206,7 +206,7 @@ describe('cluster restore', () => {
       await run('backup now');
       expect(await run('cluster health')).toMatchObject({
         code: 0,
-        output: expect.stringContaining('The newest recovery point is') as unknown,
+        output: expect.stringContaining('The newest complete recovery point is') as unknown,
       });
       await until(
         () => run('topic describe orders'),
@@ -367,9 +367,9 @@ describe('in a cluster that is in use', () => {
     expect((await run(`storage verify --quick ${from}`)).output).toMatch(
       /Problem: offsets \d to 6 of orders\/0: .* is missing/,
     );
-    expect((await run(`topic restore orders --as partial --accept-loss ${from}`)).output).toMatch(
-      /Missing: offsets \d to 6 .*has finished without/s,
-    );
+    const partial = await run(`topic restore orders --as partial --accept-loss ${from}`);
+    expect(partial.code).toBe(6);
+    expect(partial.output).toMatch(/Missing: offsets \d to 6 .*has finished without/s);
     expect(await hw.producer().send({ topic: 'partial', value: '' })).toMatchObject({ offset: 7n });
 
     await writeFile(path, intact);

@@ -82,6 +82,8 @@ export interface PointEntry {
   readonly isRequested: boolean;
   /** Set while the point is kept regardless of its age. */
   readonly holdReason?: string | undefined;
+  /** Set in a partial point, to the number of its gaps. `started_at_ms` does not apply to those. */
+  readonly gapCount?: number | undefined;
 }
 
 export const PointEntry = {
@@ -94,6 +96,7 @@ export const PointEntry = {
     if (message.metadataSequence !== 0) writeVarint64(writer.uint32(48), 'uint64', message.metadataSequence);
     if (message.isRequested) writer.uint32(56).bool(message.isRequested);
     if (message.holdReason !== undefined) writer.uint32(66).string(message.holdReason);
+    if (message.gapCount !== undefined) writer.uint32(72).uint32(message.gapCount);
     return writer;
   },
   encode(message: PointEntry): readonly Uint8Array[] {
@@ -108,6 +111,7 @@ export const PointEntry = {
     let metadataSequence_: number = 0;
     let isRequested_: boolean = false;
     let holdReason_: string | undefined = undefined;
+    let gapCount_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -119,11 +123,12 @@ export const PointEntry = {
         case 48: metadataSequence_ = readVarint64(reader, 'uint64', 'metadata_sequence'); break;
         case 56: isRequested_ = reader.bool(); break;
         case 66: holdReason_ = countValue(reader.string()); break;
+        case 72: gapCount_ = reader.uint32(); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { sequence: sequence_, page: page_, clusterId: clusterId_, startedAtMs: startedAtMs_, completedAtMs: completedAtMs_, metadataSequence: metadataSequence_, isRequested: isRequested_, holdReason: holdReason_ };
+    return { sequence: sequence_, page: page_, clusterId: clusterId_, startedAtMs: startedAtMs_, completedAtMs: completedAtMs_, metadataSequence: metadataSequence_, isRequested: isRequested_, holdReason: holdReason_, gapCount: gapCount_ };
   },
   decode(bytes: Uint8Array): PointEntry {
     return decodeMessage('PointEntry', bytes, (reader) => PointEntry.read(reader, reader.len));
@@ -178,7 +183,14 @@ export interface PointRoot {
   readonly metadata: string;
   /** The page with the LogRanges. */
   readonly logs: string;
+  /** The progress whose outputs the point has. In a partial point, that of the last complete one. */
   readonly shards: readonly ShardCopy[];
+  /** The remaining fields are set only in a partial point. */
+  readonly gaps: readonly Gap[];
+  /** The progress when the point was made. Some of its outputs may be in the gaps. */
+  readonly newerShards: readonly ShardCopy[];
+  /** When the last complete point began. */
+  readonly completeAtMs?: number | undefined;
 }
 
 export const PointRoot = {
@@ -189,6 +201,9 @@ export const PointRoot = {
     if (message.metadata.length > 0) writer.uint32(34).string(message.metadata);
     if (message.logs.length > 0) writer.uint32(42).string(message.logs);
     for (const item of message.shards) ShardCopy.write(item, writer.uint32(50).fork()).ldelim();
+    for (const item of message.gaps) Gap.write(item, writer.uint32(58).fork()).ldelim();
+    for (const item of message.newerShards) ShardCopy.write(item, writer.uint32(66).fork()).ldelim();
+    if (message.completeAtMs !== undefined) writeVarint64(writer.uint32(72), 'uint64', message.completeAtMs);
     return writer;
   },
   encode(message: PointRoot): readonly Uint8Array[] {
@@ -201,6 +216,9 @@ export const PointRoot = {
     let metadata_: string = '';
     let logs_: string = '';
     const shards_: ShardCopy[] = [];
+    const gaps_: Gap[] = [];
+    const newerShards_: ShardCopy[] = [];
+    let completeAtMs_: number | undefined = undefined;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -210,14 +228,55 @@ export const PointRoot = {
         case 34: metadata_ = countValue(reader.string()); break;
         case 42: logs_ = countValue(reader.string()); break;
         case 50: checkListLimit(shards_.length, 'shards'); shards_.push(ShardCopy.read(reader, beginNested(reader))); break;
+        case 58: checkListLimit(gaps_.length, 'gaps'); gaps_.push(Gap.read(reader, beginNested(reader))); break;
+        case 66: checkListLimit(newerShards_.length, 'newer_shards'); newerShards_.push(ShardCopy.read(reader, beginNested(reader))); break;
+        case 72: completeAtMs_ = readVarint64(reader, 'uint64', 'complete_at_ms'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { ownerGeneration: ownerGeneration_, revision: revision_, nextProducerId: nextProducerId_, metadata: metadata_, logs: logs_, shards: shards_ };
+    return { ownerGeneration: ownerGeneration_, revision: revision_, nextProducerId: nextProducerId_, metadata: metadata_, logs: logs_, shards: shards_, gaps: gaps_, newerShards: newerShards_, completeAtMs: completeAtMs_ };
   },
   decode(bytes: Uint8Array): PointRoot {
     return decodeMessage('PointRoot', bytes, (reader) => PointRoot.read(reader, reader.len));
+  },
+};
+
+/** A partition that a partial point has only as its predecessor had it, if at all. */
+export interface Gap {
+  readonly topic: string;
+  readonly partition: PartitionNumber;
+  readonly reason: string;
+}
+
+export const Gap = {
+  write(message: Gap, writer: Writer): Writer {
+    if (message.topic.length > 0) writer.uint32(10).string(message.topic);
+    if (message.partition !== 0) writer.uint32(16).uint32(message.partition);
+    if (message.reason.length > 0) writer.uint32(26).string(message.reason);
+    return writer;
+  },
+  encode(message: Gap): readonly Uint8Array[] {
+    return [Gap.write(message, Writer.create()).finish()];
+  },
+  read(reader: Reader, end: number): Gap {
+    let topic_: string = '';
+    let partition_: PartitionNumber = 0 as PartitionNumber;
+    let reason_: string = '';
+    while (reader.pos < end) {
+      const tag = reader.tag();
+      switch (tag) {
+        case 10: topic_ = countValue(reader.string()); break;
+        case 16: partition_ = applyBrand(makePartitionNumber, reader.uint32(), 'partition'); break;
+        case 26: reason_ = countValue(reader.string()); break;
+        default: reader.skipType(tag & 7, 0, tag >>> 3);
+      }
+    }
+    checkEnd(reader, end);
+    return { topic: topic_, partition: partition_, reason: reason_ };
+  },
+  decode(bytes: Uint8Array): Gap {
+    return decodeMessage('Gap', bytes, (reader) => Gap.read(reader, reader.len));
   },
 };
 

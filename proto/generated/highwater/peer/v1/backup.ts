@@ -167,6 +167,8 @@ export interface StoreLogRequest {
   readonly previousAtMs: number;
   /** Checks that the parts of that copy still exist. */
   readonly isThorough: boolean;
+  /** The number of partial points since the last complete one. A copy that was begun for one can go on. */
+  readonly partialPoints: number;
 }
 
 export const StoreLogRequest = {
@@ -180,6 +182,7 @@ export const StoreLogRequest = {
     if (message.previous.length > 0) writer.uint32(58).string(message.previous);
     if (message.previousAtMs !== 0) writeVarint64(writer.uint32(64), 'uint64', message.previousAtMs);
     if (message.isThorough) writer.uint32(72).bool(message.isThorough);
+    if (message.partialPoints !== 0) writeVarint64(writer.uint32(80), 'uint64', message.partialPoints);
     return writer;
   },
   encode(message: StoreLogRequest): readonly Uint8Array[] {
@@ -195,6 +198,7 @@ export const StoreLogRequest = {
     let previous_: string = '';
     let previousAtMs_: number = 0;
     let isThorough_: boolean = false;
+    let partialPoints_: number = 0;
     while (reader.pos < end) {
       const tag = reader.tag();
       switch (tag) {
@@ -207,11 +211,12 @@ export const StoreLogRequest = {
         case 58: previous_ = countValue(reader.string()); break;
         case 64: previousAtMs_ = readVarint64(reader, 'uint64', 'previous_at_ms'); break;
         case 72: isThorough_ = reader.bool(); break;
+        case 80: partialPoints_ = readVarint64(reader, 'uint64', 'partial_points'); break;
         default: reader.skipType(tag & 7, 0, tag >>> 3);
       }
     }
     checkEnd(reader, end);
-    return { bucketId: bucketId_, sequence: sequence_, topicId: topicId_, partition: partition_, endOffset: endOffset_, keepFrom: keepFrom_, previous: previous_, previousAtMs: previousAtMs_, isThorough: isThorough_ };
+    return { bucketId: bucketId_, sequence: sequence_, topicId: topicId_, partition: partition_, endOffset: endOffset_, keepFrom: keepFrom_, previous: previous_, previousAtMs: previousAtMs_, isThorough: isThorough_, partialPoints: partialPoints_ };
   },
   decode(bytes: Uint8Array): StoreLogRequest {
     return decodeMessage('StoreLogRequest', bytes, (reader) => StoreLogRequest.read(reader, reader.len));
