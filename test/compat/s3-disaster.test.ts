@@ -1,9 +1,14 @@
-/** Follows the guide to backups three times: kills and wipes a loaded cluster that has default settings. */
+/** Follows the guide to backups: kills and wipes a loaded cluster that has default settings. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, onTestFinished } from 'vitest';
+import { BackupBucket } from '../../broker/backup/backup-bucket.ts';
+import { findPoint, readCatalog } from '../../broker/backup/restore-source.ts';
 import { until } from '../../broker/testing/cluster-view.ts';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
+import { Features, timesOf } from '../sim/backup/features.ts';
 import { runHighwater } from '../support/backup-commands.ts';
 import { Seaweed, s3Credentials, seaweedMissing } from '../support/seaweed.ts';
 
@@ -33,7 +38,7 @@ async function openCluster(url: string) {
     // Stopping a cluster also deletes its data directories.
     await Promise.allSettled([cluster.stop(), hw.close()]);
   };
-  return { hw, run, [Symbol.asyncDispose]: destroy };
+  return { hw, run, nodes: cluster.nodes, [Symbol.asyncDispose]: destroy };
 }
 
 function startBilling(hw: Client): void {
@@ -127,5 +132,83 @@ it.skipIf(seaweedMissing)(
         waitMs,
       );
     }
+  },
+);
+
+/** Runs the simulator's workload of schedules, queues and dead jobs in real time. */
+function realFeatures() {
+  const [failures, reached] = [[] as string[], new Set<string>()];
+  const surroundings = {
+    random: new SeededRandom(1),
+    time: { clock: { wall: () => Date.now() } },
+    sleep: (ms: number) => sleep(ms),
+    note: () => undefined,
+    reach: (goal: string) => void reached.add(goal),
+    fail: (rule: string, detail: string) => void failures.push(`${rule}: ${detail}`),
+  };
+  const plan = { stateTopic: 'clock.state', backsUpLetters: false, hasTenant: false };
+  return { features: new Features(surroundings, plan), failures, reached };
+}
+
+async function takeToken(hw: Client): Promise<bigint> {
+  await using lock = await hw.lock('leader');
+  return lock.token;
+}
+
+it.skipIf(seaweedMissing)(
+  seaweedMissing ?? 'every feature keeps its promise, after nodes were killed under load',
+  { timeout: 900_000 },
+  async () => {
+    const directory = await scratch();
+    onTestFinished(directory.dispose);
+    await using server = await Seaweed.start(directory.root);
+    const url = server.url('prod');
+    const { features, failures, reached } = realFeatures();
+    onTestFinished(() => features.stop());
+    let oldToken: bigint;
+    {
+      await using old = await openCluster(url);
+      for (const topic of ['orders', 'invoices'])
+        await old.run(`topic create ${topic} --config remote.storage.enable=true`);
+      await features.create(old.hw);
+      await old.hw.admin.deleteTopic('old');
+      features.start(old.hw);
+      startBilling(old.hw);
+      sendOrders(old.hw, 1).catch(() => undefined);
+      for (const node of old.nodes) {
+        await sleep(8_000);
+        await node.kill('SIGKILL');
+        await sleep(4_000);
+        node.start();
+      }
+      await old.run('backup now');
+      await sleep(10_000);
+      oldToken = await takeToken(old.hw);
+      features.stop();
+    }
+
+    await using fresh = await openCluster(url);
+    const bucket = new BackupBucket(server.open('prod'));
+    onTestFinished(() => bucket.store.close());
+    const point = await bucket.readPoint(
+      findPoint(await readCatalog(bucket), { timeMs: Infinity }),
+    );
+    await fresh.run(`cluster restore --from ${url} --take-over`);
+    const jobs = await features.checkRestored(fresh.hw, timesOf(point), true);
+    await features.resume(fresh.hw, jobs, true);
+    await expectAllInvoiced(fresh.hw, 1);
+    expect(await takeToken(fresh.hw)).toBeGreaterThan(oldToken);
+    expect(failures).toEqual([]);
+    expect([...reached]).toEqual(
+      expect.arrayContaining([
+        'cancellation restored',
+        'dead job settled alone',
+        'job redriven',
+        'queue restored without one of its topics',
+        'schedule caught up',
+      ]),
+    );
+    await fresh.run('cluster health --wait');
+    await fresh.run(`storage verify --from ${url}`);
   },
 );

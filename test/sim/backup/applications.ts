@@ -3,10 +3,10 @@
  * to an output topic. They survive any error, and record what they have been told.
  */
 import type { Client } from '../../../client/client.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { choose } from '../world.ts';
+import { Loops } from './loops.ts';
 
 /** A transform, a consumer that writes to a compacted topic, and a queue's worker. */
 export const stages = [
@@ -69,39 +69,41 @@ export class Applications {
   readonly #client: Client;
   readonly #plan: ApplicationPlan;
   readonly #random: SeededRandom;
-  #isStopped = false;
+  readonly #loops: Loops;
 
   constructor(cluster: SimCluster, client: Client, plan: ApplicationPlan, random: SeededRandom) {
     this.#cluster = cluster;
     this.#client = client;
     this.#plan = plan;
     this.#random = random;
+    this.#loops = new Loops(cluster.world, random);
   }
 
   startStages(): void {
-    void this.#repeat(100, () => this.#invoice());
-    void this.#repeat(100, () => this.#keepLedger());
-    void this.#repeat(100, () => this.#work());
-    void this.#repeat(300, () => this.#takeLock());
+    this.#loops.repeat(100, () => this.#invoice());
+    this.#loops.repeat(100, () => this.#keepLedger());
+    this.#loops.repeat(100, () => this.#work());
+    this.#loops.repeat(300, () => this.#takeLock());
   }
 
-  startInputs(): void {
+  /** Values must differ from those of earlier runs, whose `era` is another. */
+  startInputs(era: string): void {
     const producer = this.#client.producer();
     let count = 0;
     const send = async (topic: string, delayMs = 0): Promise<void> => {
-      const [value, sentMs] = [`${topic}-${count++}`, this.#wallMs];
+      const [value, sentMs] = [`${topic}-${era}-${count++}`, this.#wallMs];
       const deliverAt = delayMs === 0 ? undefined : Math.floor(sentMs) + delayMs;
       const headers = deliverAt === undefined ? {} : { due: String(deliverAt) };
       await producer.send({ topic, key: value, value, headers, ...(deliverAt && { deliverAt }) });
       this.experience.acknowledged.set(value, { sentMs, acknowledgedMs: this.#wallMs });
     };
-    void this.#repeat(80, () => send('orders'));
-    void this.#repeat(160, () => send('jobs', choose(this.#random, [0, 0, 500, 6_000])));
-    if (this.#plan.purges) void this.#repeat(200, () => this.#purge());
+    this.#loops.repeat(80, () => send('orders'));
+    this.#loops.repeat(160, () => send('jobs', choose(this.#random, [0, 0, 500, 6_000])));
+    if (this.#plan.purges) this.#loops.repeat(200, () => this.#purge());
   }
 
   stop(): void {
-    this.#isStopped = true;
+    this.#loops.stop();
   }
 
   get #wallMs(): number {
@@ -184,16 +186,5 @@ export class Applications {
     const { handledMs } = this.experience;
     if (!handledMs.has(`${topic} ${value}`)) handledMs.set(`${topic} ${value}`, this.#wallMs);
     return { topic, key: value, value };
-  }
-
-  async #repeat(meanMs: number, task: () => Promise<void>): Promise<void> {
-    const { world } = this.#cluster;
-    while (!this.#isStopped) {
-      await task().catch((caught: unknown) => {
-        const { code, message } = HighwaterError.from(caught);
-        world.note(`application failed: ${code} ${message}`);
-      });
-      await world.sleep(this.#random.below(2 * meanMs));
-    }
   }
 }

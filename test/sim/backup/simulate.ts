@@ -27,8 +27,9 @@ import {
   verify,
 } from './disaster.ts';
 import { Elections } from './elections.ts';
+import { type FeaturePlan, Features, type PointTimes, timesOf } from './features.ts';
 
-interface DisasterSwarm extends ClusterSwarm, ApplicationPlan {
+interface DisasterSwarm extends ClusterSwarm, ApplicationPlan, FeaturePlan {
   readonly electsUncleanly: boolean;
   readonly disasterAfterMs: number;
 }
@@ -37,6 +38,12 @@ interface DisasterSwarm extends ClusterSwarm, ApplicationPlan {
 interface Aftermath {
   readonly experience: Experience;
   readonly elections: Elections;
+  readonly features: Features;
+}
+
+interface Past extends Aftermath {
+  readonly point: PointTimes;
+  readonly swarm: DisasterSwarm;
 }
 
 const stepMs = 60_000;
@@ -56,7 +63,7 @@ export async function simulateDisaster(seed: number): Promise<RunResult> {
     const catalog = await world.time.complete(checkBucket(cluster, aftermath), stepMs);
     const client = await world.time.complete(connectWhenUp(cluster, 'new operator'), stepMs);
     const point = await world.time.complete(restore(cluster, client, catalog), stepMs);
-    await world.time.complete(resume(cluster, client, { ...aftermath, point, swarm }), 2 * stepMs);
+    await world.time.complete(resume(cluster, client, { ...aftermath, point, swarm }), 4 * stepMs);
   } catch (caught) {
     violation = caught instanceof Violation ? caught.message : formatError(caught);
   }
@@ -68,6 +75,7 @@ export async function simulateDisaster(seed: number): Promise<RunResult> {
 /** The clocks agree, so that the times of a recovery point can be compared with those of the applications. */
 function drawSwarm(random: SeededRandom): DisasterSwarm {
   const electsUncleanly = random.below(2) === 0;
+  const hasTenant = random.below(2) === 0;
   const combined = 'broker,controller';
   const ordinary = drawClusterSwarm(random.fork('cluster'));
   const faults = [
@@ -83,7 +91,10 @@ function drawSwarm(random: SeededRandom): DisasterSwarm {
   return {
     ...ordinary,
     electsUncleanly,
-    disasterAfterMs: 500 + random.below(electsUncleanly ? 14_000 : 7_000),
+    disasterAfterMs: 500 + random.below(electsUncleanly || hasTenant ? 14_000 : 7_000),
+    stateTopic: choose(random, ['highwater.schedules', 'clock.state']),
+    backsUpLetters: random.below(2) === 0,
+    hasTenant,
     ledgerAcks: choose(random, ['leader', 'all']),
     // After a truncation, a committed offset does not prove that the orders below it were handled.
     purges: !electsUncleanly && random.below(2) === 0,
@@ -117,9 +128,12 @@ async function runUntilDisaster(cluster: SimCluster, swarm: DisasterSwarm): Prom
   for (const node of cluster.nodes) node.start();
   const client = await time.complete(connectWhenUp(cluster, 'applications'), stepMs);
   await time.complete(createTopics(client, random.fork('topics')), stepMs);
+  const features = new Features(world, swarm);
+  await time.complete(features.create(client), stepMs);
   const applications = new Applications(cluster, client, swarm, random.fork('applications'));
   applications.startStages();
-  applications.startInputs();
+  applications.startInputs('old');
+  features.start(client);
   await time.advance(500);
   await time.complete(client.admin.backups.create(), stepMs);
   const elections = new Elections(cluster);
@@ -128,15 +142,17 @@ async function runUntilDisaster(cluster: SimCluster, swarm: DisasterSwarm): Prom
   world.watch(elections);
   bucket.behavior = () => misbehave(bucketRandom);
   void faults.run();
+  features.startTenant(client);
   if (swarm.electsUncleanly) void elections.electLaggards(client, random.fork('elections'));
   await time.advance(swarm.disasterAfterMs);
   world.note('disaster');
   applications.stop();
+  features.stop();
   elections.stop();
   destroy(cluster);
   bucket.behavior = () => promptResponse;
   faults.heal();
-  return { experience: applications.experience, elections };
+  return { experience: applications.experience, elections, features };
 }
 
 /** One request in 50 is slow, fails, or fails and is applied later. */
@@ -162,27 +178,32 @@ async function checkBucket(cluster: SimCluster, { elections }: Aftermath): Promi
       throw new Violation('S87', `point ${sequence} has a problem: ${problem}`);
   }
   const lossMs = elections.unclean.find(({ isBackedUp }) => isBackedUp)?.atMs ?? Infinity;
-  const isHeld = points.some(
-    ({ holdReason, startedAtMs }) => holdReason !== undefined && startedAtMs < lossMs,
-  );
-  if (!isHeld && points.some(({ startedAtMs }) => startedAtMs > lossMs))
+  // A partial point may have the partition from before the election, in a gap.
+  const isAfterLoss = ({ startedAtMs, gapCount }: PointEntry): boolean =>
+    startedAtMs > lossMs && gapCount === undefined;
+  const isHeld = points.some((point) => point.holdReason !== undefined && !isAfterLoss(point));
+  if (points.every(({ gapCount }) => gapCount !== undefined))
+    throw new Violation('S87', 'no complete point is listed');
+  if (!isHeld && points.some(isAfterLoss))
     throw new Violation('S90', 'no point from before the unclean election is held');
   return catalog;
 }
 
-/** Restores the newest point, a held one or any other. A third of the restores are interrupted once. */
+/** Restores the newest point, a held one, a partial one or any other. A third of the restores are interrupted once. */
 async function restore(
   cluster: SimCluster,
   client: Client,
   { points }: Catalog,
-): Promise<PointEntry> {
+): Promise<PointTimes> {
   const { world } = cluster;
   const random = world.random.fork('restore');
   const held = points.find(({ holdReason }) => holdReason !== undefined);
   const withTopics = points.filter(
     ({ sequence }) => sequence >= (points.find(({ isRequested }) => isRequested)?.sequence ?? 0),
   );
-  const chosen = [undefined, undefined, held, held, choose(random, withTopics)][random.below(5)];
+  const partial = withTopics.slice(0, -1).findLast(({ gapCount }) => gapCount !== undefined);
+  const any = choose(random, withTopics);
+  const chosen = choose(random, [undefined, undefined, held, held, partial, partial, any]);
   const at: PointChoice | undefined = chosen && { sequence: chosen.sequence };
   if (random.below(3) === 0) {
     const interruption = new AbortController();
@@ -193,34 +214,39 @@ async function restore(
     });
     world.time.clock.after(random.below(600), () => interruption.abort());
     if ((await attempt.run().catch(() => undefined)) !== undefined)
-      return attempt.source.point.entry;
+      return timesOf(attempt.source.point);
     world.reach('restore resumed');
   }
   const prepared = await prepareRestore(cluster, client, { at, isForced: random.below(4) > 0 });
-  await prepared.run();
+  const { gaps } = prepared.source.point.root;
+  const missing = await prepared.run();
+  if (missing > gaps.length) throw new Violation('S91', `the restore misses ${missing} things`);
+  if (gaps.length > 0) world.reach('restored a partial point');
   if (chosen === undefined) world.reach('restored by takeover');
   else world.reach(chosen === held ? 'restored a held point' : 'restored an earlier point');
-  return prepared.source.point.entry;
+  return timesOf(prepared.source.point);
 }
 
-/** Runs the applications until every input that must have an output has one. */
-async function resume(
-  cluster: SimCluster,
-  client: Client,
-  past: Aftermath & { readonly point: PointEntry; readonly swarm: DisasterSwarm },
-): Promise<void> {
+/** Checks each promise on the restored cluster, and again after new work. */
+async function resume(cluster: SimCluster, client: Client, past: Past): Promise<void> {
   const { world } = cluster;
-  const { experience, elections, point } = past;
-  if (elections.unclean.some(({ atMs }) => atMs < point.completedAtMs))
-    world.reach('restored after an unclean election');
+  const { experience, features, point } = past;
+  const isLossless = !hadUncleanElection(past, 0);
+  if (!isLossless) world.reach('restored after an unclean election');
+  const oldJobs = await features.checkRestored(client, point, isLossless);
   const expected = new Set<string>();
   for (const { input, output } of stages)
     for (const value of [...(await readValues(client, input)), ...promisedInputs(past, input)])
       if (mayBeLost(past, output, value)) world.reach('output excused by an election');
       else expected.add(`${output} ${value}`);
   const applications = new Applications(cluster, client, past.swarm, world.random.fork('resumed'));
-  const { handledMs, tokens } = applications.experience;
+  const { acknowledged, handledMs, tokens } = applications.experience;
   applications.startStages();
+  applications.startInputs('new');
+  await features.resume(client, oldJobs, isLossless);
+  for (const { input, output } of stages)
+    for (const value of acknowledged.keys())
+      if (value.startsWith(input)) expected.add(`${output} ${value}`);
   for (const deadlineMs = world.time.now() + resumeMs; expected.size > 0 || tokens.length === 0; ) {
     if (world.time.now() > deadlineMs)
       throw new Violation('S86', `skipped: ${[...expected].slice(0, 5).join(', ')}`);
@@ -237,19 +263,15 @@ async function resume(
 }
 
 /** The inputs that were acknowledged before the point began, unless an election may have lost them. */
-function promisedInputs(past: Aftermath & { readonly point: PointEntry }, topic: string): string[] {
+function promisedInputs(past: Past, topic: string): string[] {
   return [...past.experience.acknowledged].flatMap(([value, { sentMs, acknowledgedMs }]) => {
-    const isPromised = value.startsWith(topic) && acknowledgedMs < past.point.startedAtMs;
+    const isPromised = value.startsWith(topic) && acknowledgedMs < past.point.progressMs;
     return isPromised && !hadUncleanElection(past, sentMs) ? value : [];
   });
 }
 
 /** Whether the cluster itself may have lost an output before the point was made. */
-function mayBeLost(
-  past: Aftermath & { readonly point: PointEntry; readonly swarm: DisasterSwarm },
-  topic: string,
-  value: string,
-): boolean {
+function mayBeLost(past: Past, topic: string, value: string): boolean {
   const { experience, elections, point, swarm } = past;
   if (hadUncleanElection(past, experience.handledMs.get(`${topic} ${value}`) ?? Infinity))
     return true;
@@ -260,9 +282,6 @@ function mayBeLost(
   );
 }
 
-function hadUncleanElection(
-  { elections, point }: Aftermath & { readonly point: PointEntry },
-  sinceMs: number,
-): boolean {
+function hadUncleanElection({ elections, point }: Past, sinceMs: number): boolean {
   return elections.unclean.some(({ atMs }) => atMs >= sinceMs && atMs <= point.completedAtMs);
 }
