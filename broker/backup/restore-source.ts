@@ -11,7 +11,7 @@ import {
   type TopicCopy,
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
-import { groupsTopic, queuesTopic } from '../../proto/metadata/topic-name.ts';
+import { groupsTopic, isSystemTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
@@ -59,7 +59,13 @@ export interface RestoreSource {
   /** Objects that should exist, but are missing or unreadable. */
   readonly damage: readonly string[];
   /** What a partial point lacks of these topics and this progress. */
-  readonly gaps: readonly string[];
+  readonly gaps: readonly SourceGap[];
+}
+
+interface SourceGap {
+  readonly description: string;
+  /** False if the restore still has all that the last complete point had, and skips no work. */
+  readonly isOmission: boolean;
 }
 
 export interface SourceTopic extends TopicCopy {
@@ -191,7 +197,7 @@ export async function openSource(
     point,
     metadata,
     damage: damage.sort(),
-    gaps: describeGaps(root, selected, query),
+    gaps: describeGaps(root, topics, query),
     topics: topics.sort((a, b) => (a.name < b.name ? -1 : 1)),
   };
 }
@@ -227,18 +233,21 @@ function selectTopics({ topics }: MetadataCopy, wanted: string | undefined): rea
 
 function describeGaps(
   { gaps, completeAtMs = 0 }: PointRoot,
-  topics: readonly TopicCopy[],
-  { usesNewestProgress }: SourceQuery,
-): string[] {
-  const names = new Set(topics.map(({ name }) => name));
-  if (usesNewestProgress) names.add(groupsTopic).add(queuesTopic);
+  topics: readonly SourceTopic[],
+  { usesNewestProgress = false }: SourceQuery,
+): SourceGap[] {
+  const byName = new Map(topics.map((topic) => [topic.name, topic]));
   const since = new Date(completeAtMs).toISOString();
-  return gaps
-    .filter(({ topic }) => names.has(topic))
-    .map(
-      ({ topic, partition, reason }) =>
-        `some or all of what was written to ${topic}/${partition} after ${since}, which the point could not store: ${reason}`,
-    );
+  return gaps.flatMap(({ topic, partition, reason }) => {
+    const logs = byName.get(topic)?.logs;
+    if (logs === undefined && !(usesNewestProgress && isSystemTopic(topic))) return [];
+    const isEmpty = logs !== undefined && logs.length <= partition;
+    const subject = isEmpty
+      ? `the records of ${topic}/${partition}`
+      : `some or all of what was written to ${topic}/${partition} after ${since}`;
+    const description = `${subject}, which the point could not store: ${reason}`;
+    return { description, isOmission: isEmpty || usesNewestProgress };
+  });
 }
 
 async function readProgress(bucket: BackupBucket, shards: readonly ShardCopy[], damage: string[]) {

@@ -204,6 +204,13 @@ export class Restore {
     ];
   }
 
+  /** What is known to be missing, but needs no consent. */
+  get omissions(): string[] {
+    return this.source.gaps.flatMap(({ description, isOmission }) =>
+      isOmission ? description : [],
+    );
+  }
+
   /** Says what to do about a damaged point. */
   advise(): Promise<string> {
     return adviseOn(this.#bucket, this.#catalog, this.source.point.entry, this.#options);
@@ -238,7 +245,7 @@ export class Restore {
     if (isWhole) await this.#target.restoreAcls(records);
     if (isWhole && this.#options.takesOver)
       await finishRestore(this.#bucket, this.#target.clusterId);
-    return this.#lossCount + this.#omissionCount + this.source.gaps.length;
+    return this.#lossCount + this.#omissionCount + this.omissions.length;
   }
 
   /** Resolves to a lock epoch that no other cluster has used. */

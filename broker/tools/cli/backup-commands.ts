@@ -204,7 +204,8 @@ async function runVerify(context: CommandContext): Promise<number> {
     context,
     topics.filter((topic) => !hasBackup(topic)).map(({ name }) => name),
   );
-  for (const gap of source?.gaps ?? []) printWarning(context, `this partial point lacks ${gap}`);
+  for (const gap of source?.gaps ?? [])
+    printWarning(context, `this partial point lacks ${gap.description}`);
   for (const problem of problems) output.result(`Problem: ${problem}`, { problem });
   output.print(
     `Checked ${plural(rows.length, 'partition')} and found ${plural(problems.length, 'problem')}.`,

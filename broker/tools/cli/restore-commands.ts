@@ -185,7 +185,7 @@ async function restoreFrom(
   });
   if (options.topic !== undefined) checkOnlyTopic(restore.plans[0]);
   printPlan(context, restore);
-  const missing = [...restore.losses, ...restore.source.gaps];
+  const missing = [...restore.losses, ...restore.omissions];
   for (const item of missing) options.miss(item);
   if (context.has('dry-run')) {
     if (restore.source.damage.length > 0)
@@ -248,13 +248,15 @@ function printPlan(context: CommandContext, { source, plans }: Restore): void {
       .map(({ source }) => source.name),
     ', so those topics are restored empty',
   );
+  for (const { description, isOmission } of source.gaps)
+    if (!isOmission) printWarning(context, `the restore lacks ${description}`);
   const { completeAtMs } = source.point.root;
   if (completeAtMs !== undefined)
     printWarning(
       context,
       context.has('newest-progress')
         ? 'this point is partial, so groups and queues may skip work whose outputs are listed as missing'
-        : `this point is partial, so groups, queues and schedules go back to the last complete one, of ${new Date(completeAtMs).toISOString()}. If no work has its outputs in what is listed as missing, --newest-progress repeats less`,
+        : `this point is partial, so groups, queues and schedules go back to the last complete one, of ${new Date(completeAtMs).toISOString()}. If no work has its outputs in what the point lacks, --newest-progress repeats less`,
     );
   for (const plan of plans)
     for (const warning of warnings(plan, commandClock(context).wall()))

@@ -143,8 +143,8 @@ export const backupMutants: readonly Mutant[] = [
   {
     name: 'backup/hide-gaps',
     rule: 'S91',
-    breaks: 'A restore from a partial point reports success.',
-    patches: [{ file: restore, find: '+ this.source.gaps.length', replace: '' }],
+    breaks: 'A restore reports success although its progress may skip work in a gap.',
+    patches: [{ file: restore, find: '+ this.omissions.length', replace: '' }],
   },
   {
     name: 'backup/ignore-divergence',

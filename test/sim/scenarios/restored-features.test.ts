@@ -3,6 +3,7 @@ import { defineQueue } from '../../../client/definitions/queue.ts';
 import { codecs } from '../../../client/typed/codecs.ts';
 import { defineTopic } from '../../../client/typed/topic.ts';
 import { promptResponse } from '../../support/runtime/memory-bucket.ts';
+import { prepareRestore } from '../backup/disaster.ts';
 import { BackupScene, compacted, shortRetention, tiered } from './backups.ts';
 import {
   expectDeadJobsListed,
@@ -76,18 +77,21 @@ describe('a partial point', () => {
     expectLongTransactionsComplete,
   );
 
-  it('is made while a partition has no leader, which keeps its older records', () =>
+  it('is made while partitions have no leader, and reports one that it has nothing of', () =>
     BackupScene.play(
       async (scene) => {
         await scene.create({ offline: compacted }, [3]);
         await scene.send('offline', 'old');
         await scene.admin.backups.create();
+        await scene.create({ unsaved: tiered }, [3]);
         scene.cluster.node(3)?.kill();
         await scene.create({ later: tiered }, [2]);
         await scene.send('later', 'new');
         await scene.world.sleep(30_000);
         await scene.replaceCluster();
-        expect(await scene.restore()).toBe(1);
+        const restore = await prepareRestore(scene.cluster, scene.client, { isForced: true });
+        expect(restore.omissions).toEqual([expect.stringContaining('the records of unsaved/0')]);
+        expect(await restore.run()).toBe(1);
         expect([await scene.read('offline'), await scene.read('later')]).toEqual([
           ['old'],
           ['new'],

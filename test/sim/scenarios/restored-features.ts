@@ -153,10 +153,13 @@ export function expectPartialPointSkipsNothing(usesNewestProgress: boolean): Pro
     ok(oldest !== undefined && oldest.gapCount === undefined, 'the complete point has expired');
     const { source, problems } = await verify(scene.cluster);
     deepStrictEqual(problems, []);
-    match(source?.gaps.join() ?? '', /written to invoices\/0 after .*waiting for the transaction/);
+    match(
+      source?.gaps[0]?.description ?? '',
+      /written to invoices\/0 after .*waiting for the transaction/,
+    );
 
     await scene.replaceCluster();
-    equal(await scene.restore({ usesNewestProgress }), 1);
+    equal(await scene.restore({ usesNewestProgress }), usesNewestProgress ? 1 : 0);
     deepStrictEqual(await scene.committed('billing'), [usesNewestProgress ? 2 : 1]);
     deepStrictEqual(
       [await scene.read('orders'), await scene.read('invoices'), await scene.read('later')],
