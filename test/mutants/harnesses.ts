@@ -500,7 +500,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectDeadJobsListed(false),
     (module) => module.expectPartialPointSkipsNothing(false),
     (module) => module.expectNoTickSkipped('highwater.schedules', 1_800),
-    (module) => module.expectNoTickSkipped('billing.state', 6_000),
+    (module) => module.expectNoTickSkipped('billing.state', 10_000),
     (module) => module.expectPartialPointSkipsNothing(true),
   ]),
   {

@@ -203,7 +203,7 @@ async function restore(
   );
   const partial = withTopics.slice(0, -1).findLast(({ gapCount }) => gapCount !== undefined);
   const any = choose(random, withTopics);
-  const chosen = choose(random, [undefined, undefined, held, held, partial, partial, any]);
+  const chosen = [undefined, undefined, held, held, partial, partial, any][random.below(7)];
   const at: PointChoice | undefined = chosen && { sequence: chosen.sequence };
   if (random.below(3) === 0) {
     const interruption = new AbortController();

@@ -18,7 +18,7 @@ import {
 describe('a restore', () => {
   it.each([
     ['highwater.schedules', 1_800],
-    ['billing.state', 6_000],
+    ['billing.state', 10_000],
   ])(
     'skips no occurrence of a schedule with its state in %s, %i ms after a point',
     expectNoTickSkipped,

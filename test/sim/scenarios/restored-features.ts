@@ -72,17 +72,21 @@ export function expectNoTickSkipped(stateTopic: string, waitMs: number): Promise
 export function expectProgressPrecedesEnds(): Promise<void> {
   return BackupScene.play(async (scene) => {
     const positions = { 'cleanup.policy': 'compact', 'backup.progress': true } as const;
-    await scene.create({ positions, outputs: tiered, busy: tiered });
+    await scene.create({ positions, inputs: tiered, outputs: tiered, busy: tiered });
+    await scene.send('inputs', 'a', 'b');
     for (const topic of ['outputs', 'positions']) await scene.send(topic, 'a');
+    await scene.consume('billing', 'inputs', 1);
     const commit = await openTransaction(scene, 'busy');
     const point = scene.admin.backups.create();
     await scene.world.sleep(2_000);
     for (const topic of ['outputs', 'positions']) await scene.send(topic, 'b');
+    await scene.consume('billing', 'inputs', 1);
     await commit();
     await point;
     await scene.replaceCluster();
     await scene.restore();
     deepStrictEqual([await scene.read('outputs'), await scene.read('positions')], [['a'], ['a']]);
+    deepStrictEqual(await scene.committed('billing'), [1]);
   });
 }
 
