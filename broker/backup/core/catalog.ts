@@ -5,6 +5,7 @@
  * Invariants:
  * - Only the owner adds or drops points, and only a takeover changes the owner (S88).
  * - The newest point, the newest complete one, the horizon and every held point stay listed (S87).
+ * - The horizon is a complete point. A partial one may not yet name a copy that was begun for it.
  * - The horizon and the lock epoch only increase.
  */
 
@@ -86,10 +87,7 @@ export function publishPoint(catalog: Catalog, publication: Publication): Catalo
   const earlier = undoClockJump(points, entry.completedAtMs);
   // Another broker's clock may have been a little ahead, or this one may be behind.
   const completedAtMs = Math.max(entry.completedAtMs, (earlier.at(-1)?.completedAtMs ?? 0) + 1);
-  const kept = newestComplete([...earlier, entry])?.sequence ?? 0;
-  const expired = earlier.findLast(
-    (point) => point.completedAtMs <= cutoffMs && point.sequence <= kept,
-  );
+  const expired = newestComplete(earlier.filter((point) => point.completedAtMs <= cutoffMs));
   const horizon = Math.max(catalog.horizon, expired?.sequence ?? 0);
   return withoutExpired({
     ...catalog,

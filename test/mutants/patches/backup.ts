@@ -138,7 +138,13 @@ export const backupMutants: readonly Mutant[] = [
     name: 'backup/expire-complete-point',
     rule: 'S87',
     breaks: 'The newest complete point expires while later ones are partial.',
-    patches: [{ file: catalog, find: '&& point.sequence <= kept', replace: '' }],
+    patches: [
+      {
+        file: catalog,
+        find: 'newestComplete(earlier.filter((point) => point.completedAtMs <= cutoffMs))',
+        replace: 'earlier.findLast((point) => point.completedAtMs <= cutoffMs)',
+      },
+    ],
   },
   {
     name: 'backup/hide-gaps',

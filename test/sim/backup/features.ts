@@ -100,7 +100,7 @@ export class Features {
       producer.transaction(async (transaction) => {
         const topic = choose(this.#random, ['ticks', 'done', 'results', 'ledger', 'dead']);
         await transaction.send({ topic, key: 'tenant', value: 'tenant' });
-        await this.#world.sleep(this.#random.below(8_000));
+        await this.#world.sleep(this.#random.below(16_000));
       }),
     );
     this.#loops?.repeat(500, async () => {

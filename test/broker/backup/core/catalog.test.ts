@@ -46,6 +46,13 @@ describe('publishPoint', () => {
     expect(sequences(publishAll(10, 20, 1_000_000))).toEqual([2, 3]);
   });
 
+  it('never makes a partial point the horizon, because it may not name a copy that was begun for it', () => {
+    const partial = publish(publishAll(10), 20, { gapCount: 1 });
+    expect(sequences(publish(partial, 1_000, { gapCount: 1 }))).toEqual([1, 2, 3]);
+    expect(publish(partial, 1_000).horizon).toBe(1);
+    expect(sequences(publish(publish(partial, 1_000), 2_000))).toEqual([3, 4]);
+  });
+
   it('lets nothing be removed until a point is older than the retention', () => {
     expect(anchorsOf(publishAll(10, 20))).toEqual([]);
   });

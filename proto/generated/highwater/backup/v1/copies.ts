@@ -18,7 +18,7 @@ export interface Catalog {
   readonly isRestoring: boolean;
   /** The highest lock epoch that any owner is known to have used. */
   readonly lockEpoch: number;
-  /** The newest point that is older than the retention, or 0. Earlier points are kept only if held. */
+  /** The newest complete point that is older than the retention, or 0. Earlier ones are kept only if held. */
   readonly horizon: number;
   /** Oldest first. */
   readonly points: readonly PointEntry[];
