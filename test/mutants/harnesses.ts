@@ -512,7 +512,7 @@ export const harnesses: readonly Harness[] = [
   },
   scenarioHarness<typeof Mirrors>('mirror', 'test/sim/scenarios/mirrors.ts', [
     (module) => module.expectAbortsLeftOut(),
-    (module) => module.expectDeletionStops(),
+    (module) => module.expectDeletedPrefixPassed(),
     (module) => module.expectOtherTopicsUntouched(),
     (module) => module.expectLateMirrorFenced(),
     (module) => module.expectForcedPromotionSkipsNothing(),

@@ -24,7 +24,6 @@ import {
   type SourceSetting,
   type SourceTopic,
   type TopicPair,
-  wholeMark,
 } from './core/topics.ts';
 import { type GroupQuery, readGroups, readTopics } from './kafka-admin.ts';
 import { KafkaLogs } from './kafka-logs.ts';
@@ -162,15 +161,9 @@ export class Clusters {
 
   async createTopic(plan: NewTopic): Promise<void> {
     await this.validateTopic(plan);
-    const { name: topic, partitions, origin } = plan.source;
-    const bounds = await Promise.all(
-      Array.from({ length: partitions }, (_, partition) =>
-        this.sourceLogs.boundsOf({ topic, partition }, this.signal),
-      ),
-    );
     const marks = [
       ['guard.lock', guardLockFor({ kind: 'mirroring', phase: 'copying' })],
-      ['mirrored.from', bounds.every(({ start }) => start === 0) ? origin + wholeMark : origin],
+      ['mirrored.from', plan.source.origin],
     ] as const;
     await this.#createTopic(plan, new Map([...plan.changes, ...marks]), false);
   }

@@ -51,6 +51,8 @@ const aclsPerRequest = 500;
 
 export class Mirror {
   copiedBytes = 0;
+  /** Offsets that the source deleted before they were copied. */
+  missedOffsets = 0;
   readonly #clusters: Clusters;
   readonly #options: MirrorOptions;
   readonly #copyContext: CopyContext;
@@ -95,6 +97,7 @@ export class Mirror {
         return () => void (this.#heldBytes -= bytes);
       },
       onCopied: (bytes) => void (this.copiedBytes += bytes),
+      onMissed: (offsets) => void (this.missedOffsets += offsets),
     };
   }
 

@@ -41,6 +41,8 @@ export interface CopyContext {
   /** Counts bytes against the memory limit until the returned function is called. */
   hold(bytes: number): () => void;
   onCopied(bytes: number): void;
+  /** Counts offsets that the source deleted before they were copied. */
+  onMissed(offsets: number): void;
 }
 
 /** A failure is reported only once it has outlasted an ordinary failover. */
@@ -66,6 +68,8 @@ export class PartitionCopy {
   /** Undefined until the first check. */
   #end: number | undefined;
   #start = 0;
+  /** Deleted offsets below this one have been counted. */
+  #missedUpTo = 0;
   #isDeleting = false;
   #checksRecords = false;
   #stop: Stop | undefined;
@@ -159,7 +163,8 @@ export class PartitionCopy {
     }, attempt.signal);
     const { source, mirror } = pair.state;
     [this.#source, this.#start, this.#end] = [source, mirror.start, mirror.end];
-    if (stop !== undefined && !this.#passes(stop)) return stop;
+    if (stop !== undefined) return stop;
+    this.#passDeleted(mirror.end, source.start);
     const replay = new Replay(mirror.end);
     // A log may start within a batch, so only an empty one is brought to its start before the first fetch.
     if (source.start === source.end) await this.#append(replay, [], source.start);
@@ -255,6 +260,18 @@ export class PartitionCopy {
           this.#context.warn(`cannot follow the source's deletions: ${message}`);
       },
     );
+  }
+
+  /** Retention overtakes a mirror that is behind or away, and Kafka Streams deletes what it has processed. */
+  #passDeleted(copiedUpTo: number, sourceStart: number): void {
+    const missed = sourceStart - Math.max(copiedUpTo, this.#missedUpTo);
+    if (missed <= 0) return;
+    this.#missedUpTo = sourceStart;
+    this.#context.onMissed(missed);
+    this.#context.warn(
+      `the source has deleted records of topic "${this.topic.name}" before they were copied. The mirror would have deleted them too, so it goes on`,
+    );
+    this.#recover();
   }
 
   #passes({ reason, skipAt = -1 }: Stop): boolean {

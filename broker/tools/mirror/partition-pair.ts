@@ -77,7 +77,7 @@ export class PartitionPair {
       ...key,
       source,
       mirror,
-      stop: judgeBounds(source, mirror, topic.startedWhole),
+      stop: judgeBounds(source, mirror),
     });
   }
 

@@ -11,6 +11,7 @@ import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import type { Clusters } from './clusters.ts';
 import {
+  describeDeletedPrefixes,
   findBlockers,
   type GroupState,
   type PartitionState,
@@ -115,6 +116,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
   if (late.length > 0) return giveUp(late, topics);
   await setPhase(clusters, topics, 'promoted');
   const groups = settled.groups.flatMap(({ group, offsets }) => (offsets.length > 0 ? group : []));
+  warnings.push(...describeDeletedPrefixes(settled.partitions));
   return { topics: topics.map(({ name }) => name), groups, blockers: [], warnings };
 }
 

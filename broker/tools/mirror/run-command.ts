@@ -177,7 +177,7 @@ function reportProgress(context: CommandContext, clock: Clock, running: Running)
   let reported = new Set<string>();
   let last = { atMs: clock.now(), bytes: 0 };
   const report = (mirror: Mirror): void => {
-    const { problems, partitions, copiedBytes } = mirror;
+    const { problems, partitions, copiedBytes, missedOffsets } = mirror;
     printAll(
       context,
       'Problem',
@@ -193,13 +193,18 @@ function reportProgress(context: CommandContext, clock: Clock, running: Running)
     const offsetsAwait = mirror.offsetsAgeMs > progressMs ? mirror.offsetsAwait : undefined;
     const wait =
       offsetsAwait === undefined ? '' : ` Group offsets wait for the records of ${offsetsAwait}.`;
+    const missed =
+      missedOffsets === 0
+        ? ''
+        : ` The source has deleted ${plural(missedOffsets, 'offset')} uncopied.`;
     context.output.result(
-      `Copying ${plural(partitions.length, 'partition')} at ${(bytesPerSecond / 1e6).toFixed(1)} MB/s, ${plural(lag, 'offset')} behind${trouble}.${wait}`,
+      `Copying ${plural(partitions.length, 'partition')} at ${(bytesPerSecond / 1e6).toFixed(1)} MB/s, ${plural(lag, 'offset')} behind${trouble}.${missed}${wait}`,
       {
         partitions: partitions.length,
         bytesPerSecond,
         lag,
         problems: problems.length,
+        missedOffsets,
         offsetsAwait,
       },
     );
@@ -235,6 +240,11 @@ async function serveMetrics(
     'highwater_mirror_copied_bytes_total',
     'Bytes appended to this cluster.',
     () => running.mirror?.copiedBytes ?? 0,
+  );
+  registry.counter(
+    'highwater_mirror_missed_offsets_total',
+    'Offsets that the source deleted before they were copied.',
+    () => running.mirror?.missedOffsets ?? 0,
   );
   registry.gauge(
     'highwater_mirror_lag_records',

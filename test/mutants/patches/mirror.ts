@@ -4,6 +4,7 @@ import type { Mutant } from '../patch.ts';
 const batches = 'broker/tools/mirror/core/committed-batches.ts';
 const progress = 'broker/tools/mirror/core/progress.ts';
 const topics = 'broker/tools/mirror/core/topics.ts';
+const copy = 'broker/tools/mirror/partition-copy.ts';
 const pair = 'broker/tools/mirror/partition-pair.ts';
 const promotion = 'broker/tools/mirror/promotion.ts';
 
@@ -45,10 +46,10 @@ export const mirrorMutants: readonly Mutant[] = [
     ],
   },
   {
-    name: 'mirror/skip-deleted-records',
+    name: 'mirror/hide-deleted-prefix',
     rule: 'S92',
-    breaks: 'The mirror continues after records that the source deleted uncopied.',
-    patches: [{ file: progress, find: 'mirror.end >= source.start', replace: 'true' }],
+    breaks: 'The mirror passes records that the source deleted uncopied, and does not say so.',
+    patches: [{ file: copy, find: 'this.#passDeleted(mirror.end, source.start);', replace: '' }],
   },
   {
     name: 'mirror/apply-own-retention',
@@ -69,7 +70,7 @@ export const mirrorMutants: readonly Mutant[] = [
     patches: [
       {
         file: topics,
-        find: 'if (known !== origin && !startedWhole)',
+        find: 'if (known !== origin)',
         replace: "if (known === '')",
       },
     ],

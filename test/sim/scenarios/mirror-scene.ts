@@ -165,6 +165,13 @@ export class MirrorScene {
     });
   }
 
+  untilCommitted(group: string, offset: number): Promise<void> {
+    return this.until(
+      `the offset of group "${group}" is copied`,
+      async () => (await this.target.committed(group))[0] === offset,
+    );
+  }
+
   /** Runs a mirror until it reports a problem, and for a while longer. Resolves to its problems. */
   async findProblems(options?: Partial<MirrorOptions>): Promise<string> {
     const { mirror, kill } = this.startMirror(options);

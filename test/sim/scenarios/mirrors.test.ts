@@ -5,7 +5,7 @@ import { MirrorScene } from './mirror-scene.ts';
 import {
   compacted,
   expectAbortsLeftOut,
-  expectDeletionStops,
+  expectDeletedPrefixPassed,
   expectForcedPromotionSkipsNothing,
   expectLateMirrorFenced,
   expectMovedGroupKeepsOffsets,
@@ -36,8 +36,8 @@ describe('a mirror', () => {
     expectTruncationStops(compacted, true),
   );
   it(
-    'stops only the partition whose uncopied records were deleted, until told to skip them',
-    expectDeletionStops,
+    'goes on after records that the source deleted uncopied, counts them and copies offsets',
+    expectDeletedPrefixPassed,
   );
   it('writes neither to an existing topic nor from a recreated one', expectOtherTopicsUntouched);
   it('keeps exactly the records that the source keeps', slow, expectSourceDecidesRetention);
@@ -57,14 +57,30 @@ describe('a mirror', () => {
     }),
   );
 
-  it('that is still empty stops too if records are deleted uncopied', () =>
+  it('catches up although retention overtakes its first copy', slow, () =>
     MirrorScene.play(async (scene) => {
-      await scene.source.create('orders');
-      await scene.copyAll();
-      await scene.source.send('orders', 'a', 'b');
-      await scene.source.admin.deleteRecords({ topic: 'orders', partition: 0, before: 1n });
-      expect(await scene.findProblems()).toContain('deleted offsets 0 to 0');
-    }));
+      const { source, target, world } = scene;
+      await source.create('clicks', { 'segment.bytes': 1_048_576, 'retention.bytes': 3_000_000 });
+      await source.create('orders');
+      await source.send('orders', 'a');
+      await source.commit('billing', 'orders', 1n);
+      const producer = source.client.producer();
+      const write = async (count: number): Promise<void> => {
+        for (let sent = 0; sent < count; sent++)
+          await producer.send({ topic: 'clicks', value: Buffer.alloc(200_000) });
+      };
+      await write(15);
+      const { mirror } = scene.startMirror({ bytesPerSecond: 400_000 });
+      await world.sleep(500);
+      await write(15);
+      await scene.untilCaughtUp();
+      await scene.untilCommitted('billing', 1);
+      expect(mirror.problems).toEqual([]);
+      expect(mirror.missedOffsets).toBeGreaterThan(0);
+      expect((await promote(scene.clusters, 0)).topics).toEqual(['clicks', 'orders']);
+      expect((await target.read('clicks')).length).toBe((await source.read('clicks')).length);
+    }),
+  );
 
   it('stays closed when a tool replaces all its settings', () =>
     MirrorScene.play(async (scene) => {

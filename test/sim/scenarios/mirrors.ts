@@ -140,27 +140,27 @@ export function expectTruncationStops(config: TopicConfig, isWatched: boolean): 
   return MirrorScene.play(script, { source: ['controller', 'broker', 'broker'] });
 }
 
-export function expectDeletionStops(): Promise<void> {
+/** As Kafka Streams does with a repartition topic, the source deletes records while the mirror is away. */
+export function expectDeletedPrefixPassed(): Promise<void> {
   return MirrorScene.play(async (scene) => {
     const { source, target } = scene;
-    for (const topic of ['orders', 'other']) await source.create(topic);
-    await source.send('orders', 'a');
+    for (const topic of ['orders', 'purged', 'empty']) await source.create(topic);
+    for (const topic of ['orders', 'purged']) await source.send(topic, 'a');
     await scene.copyAll();
-    for (const topic of ['orders', 'other']) await source.send(topic, 'b', 'c');
+    for (const topic of ['orders', 'purged', 'empty']) await source.send(topic, 'b', 'c');
     await source.admin.deleteRecords({ topic: 'orders', partition: 0, before: 2n });
-    await source.commit('billing', 'other', 2n);
-    match(
-      await scene.findProblems(),
-      /deleted offsets 1 to 1, which were not copied.*--skip orders\/0@1/,
-    );
-    deepStrictEqual(
-      [await target.read('orders'), (await target.read('other')).length],
-      [['0@0 a=a'], 2],
-    );
-    deepStrictEqual(await target.committed('billing'), []);
-    await scene.copyAll({ skips: [{ partition: 'orders/0', from: 1, to: 1 }] });
-    deepStrictEqual(await target.read('orders'), ['0@2 c=c']);
-    match(scene.warnings.join(), /skipping records of orders\/0/);
+    await source.admin.deleteRecords({ topic: 'purged', partition: 0, before: 3n });
+    await source.admin.deleteRecords({ topic: 'empty', partition: 0, before: 1n });
+    await source.commit('billing', 'purged', 3n);
+    const { mirror } = scene.startMirror();
+    await scene.untilCaughtUp();
+    await scene.untilCommitted('billing', 3);
+    deepStrictEqual([mirror.problems, mirror.missedOffsets], [[], 1 + 2 + 1]);
+    match(scene.warnings.join(), /deleted records of topic "orders" before they were copied/);
+    const { warnings } = await promote(scene.clusters, 0);
+    match(warnings.join(), /"orders" starts where its source does, which has deleted 2 of/);
+    for (const topic of ['orders', 'purged', 'empty'])
+      deepStrictEqual(await target.read(topic), await source.read(topic));
   });
 }
 
@@ -190,10 +190,7 @@ export function expectForcedPromotionSkipsNothing(): Promise<void> {
     await source.send('orders', 'a', 'b');
     await source.commit('billing', 'orders', 1n);
     scene.startMirror({ bytesPerSecond: 10_000 });
-    await scene.until(
-      'the offset is copied',
-      async () => (await target.committed('billing'))[0] === 1,
-    );
+    await scene.untilCommitted('billing', 1);
     await source.send('invoices', 'x'.repeat(100_000));
     await world.sleep(500);
     await source.send('invoices', 'for b');
@@ -278,10 +275,7 @@ export function expectMovedGroupKeepsOffsets(): Promise<void> {
     scene.startMirror();
     for (const position of [2, 1]) {
       await source.commit('billing', 'orders', BigInt(position));
-      await scene.until(
-        'the offset is copied',
-        async () => (await target.committed('billing'))[0] === position,
-      );
+      await scene.untilCommitted('billing', position);
     }
     const consumer = target.client.consumer({
       group: 'billing',

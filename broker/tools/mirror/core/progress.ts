@@ -1,5 +1,7 @@
 /** Decides whether a partition may be copied further, which offsets a group gets, and when to promote. */
 
+import { groupBy } from '../../../../proto/model/group-by.ts';
+
 /** The offsets of a partition on one side. */
 export interface Bounds {
   readonly start: number;
@@ -59,17 +61,22 @@ export function partitionName({
   return `${topic}/${partition}`;
 }
 
-/** The mirror's end is the only record of its progress, so it must lie within the source's log (S92). */
-export function judgeBounds(
-  source: Bounds,
-  mirror: Bounds,
-  startedWhole: boolean,
-): Stop | undefined {
-  if (mirror.end > source.end)
-    return truncated(`it ends at offset ${source.end}, but the mirror has reached ${mirror.end}`);
-  if (mirror.end >= source.start || (mirror.end === 0 && !startedWhole)) return undefined;
-  const reason = `the source has deleted offsets ${mirror.end} to ${source.start - 1}, which were not copied`;
-  return { reason, skipAt: mirror.end };
+/**
+ * The mirror's end is the only record of its progress, so it must not lie beyond the source's (S92). It may lie
+ * before the source's start: the mirror deletes what the source deletes, so it would not have kept those records.
+ */
+export function judgeBounds(source: Bounds, mirror: Bounds): Stop | undefined {
+  if (mirror.end <= source.end) return undefined;
+  return truncated(`it ends at offset ${source.end}, but the mirror has reached ${mirror.end}`);
+}
+
+/** Says for each topic how much the source has deleted from the start of its partitions. */
+export function describeDeletedPrefixes(partitions: readonly PartitionState[]): string[] {
+  return [...groupBy(partitions, ({ topic }) => topic)].flatMap(([topic, own]) => {
+    const count = own.reduce((sum, { source }) => sum + source.start, 0);
+    if (count === 0) return [];
+    return `topic "${topic}" starts where its source does, which has deleted ${count} of its offsets`;
+  });
 }
 
 export function truncated(evidence: string): Stop {

@@ -40,17 +40,12 @@ export interface MirroredTopic {
   readonly name: string;
   readonly source: SourceTopic;
   readonly local: LocalTopic;
-  /** The source had deleted nothing when the mirror was created, so even an empty one has its place. */
-  readonly startedWhole: boolean;
 }
 
 export type TopicPair =
   | MirroredTopic
   | { readonly state: 'new'; readonly name: string; readonly source: SourceTopic }
   | { readonly state: 'stopped'; readonly name: string; readonly problem: string };
-
-/** Follows the origin in `mirrored.from` if the mirror `startedWhole`. */
-export const wholeMark = '@0';
 
 export function isMirror({ config }: LocalTopic): boolean {
   return topicState(readTopicSetting(config, 'guard.lock')).kind === 'mirroring';
@@ -78,11 +73,10 @@ export function pairTopics(
 function pair(source: SourceTopic, local: LocalTopic | undefined): TopicPair {
   const { name, origin } = source;
   if (local === undefined) return { state: 'new', name, source };
-  const known = readTopicSetting(local.config, 'mirrored.from');
-  const startedWhole = known === origin + wholeMark;
+  const known = readTopicSetting(local.config, 'mirrored.from').replace(/@0$/, '');
   const here = topicState(readTopicSetting(local.config, 'guard.lock'));
   if (here.kind === 'restoring') return stopped(name, 'it is being restored here');
-  if (known !== origin && !startedWhole)
+  if (known !== origin)
     return stopped(
       name,
       here.kind === 'mirroring'
@@ -90,7 +84,7 @@ function pair(source: SourceTopic, local: LocalTopic | undefined): TopicPair {
         : 'this cluster already has a topic of that name, which is never overwritten. Delete it, or leave it out with --exclude',
     );
   const state = here.kind === 'mirroring' ? here.phase : 'promoted';
-  return { state, name, source, local, startedWhole };
+  return { state, name, source, local };
 }
 
 function stopped(name: string, reason: string): TopicPair {
