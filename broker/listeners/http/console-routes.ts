@@ -37,6 +37,7 @@ import {
   type HttpHandler,
   type HttpServer,
   requestPath,
+  requestUrl,
   verifiedSubject,
 } from './http-server.ts';
 import {
@@ -190,8 +191,8 @@ function operationHandlers(
   };
 }
 
-function queryParams({ url = '/' }: IncomingMessage): URLSearchParams {
-  return new URL(url, 'http://localhost').searchParams;
+function queryParams(request: IncomingMessage): URLSearchParams {
+  return requestUrl(request).searchParams;
 }
 
 /** An oversized body is read and discarded, so that the browser receives the error. */

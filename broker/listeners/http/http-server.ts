@@ -127,6 +127,13 @@ export function requestPath(request: IncomingMessage): string {
   return (request.url ?? '/').split('?', 1)[0] ?? '/';
 }
 
+/** Throws INVALID_REQUEST if the request's target is not a URL. */
+export function requestUrl({ url = '/' }: IncomingMessage): URL {
+  const base = 'http://localhost';
+  if (URL.canParse(url, base)) return new URL(url, base);
+  throw new HighwaterError('INVALID_REQUEST', `malformed URL ${JSON.stringify(url.slice(0, 100))}`);
+}
+
 /** The members of a TLS socket used here. A plaintext socket has neither. */
 interface SecuredSocket {
   readonly authorized?: boolean;

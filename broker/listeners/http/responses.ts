@@ -1,6 +1,6 @@
 /** Helpers for writing HTTP responses. */
 import type { ServerResponse } from 'node:http';
-import { HighwaterError } from '../../../proto/model/errors.ts';
+import { errorTable, type GrpcStatusName, HighwaterError } from '../../../proto/model/errors.ts';
 
 /** API responses hold record contents, so they must not be cached, rendered or embedded. */
 export const apiHeaders = {
@@ -35,12 +35,18 @@ export function sendJsonError(response: ServerResponse, caught: unknown): void {
   else sendJson(response, toHttpStatus(error), { code: error.code, message: error.message });
 }
 
-export function toHttpStatus(error: HighwaterError): number {
-  if (error.code === 'UNAUTHENTICATED') return 401;
-  if (error.code === 'PERMISSION_DENIED') return 403;
-  if (/^UNKNOWN_(TOPIC|PARTITION|GROUP|BROKER)$/.test(error.code)) return 404;
-  if (error.code === 'TOPIC_EXISTS') return 409;
-  return error.code.startsWith('INVALID') ? 400 : 503;
+/** The errors that are the request's fault, by their status in gRPC. */
+const clientErrors: Partial<Record<GrpcStatusName, number>> = {
+  INVALID_ARGUMENT: 400,
+  OUT_OF_RANGE: 400,
+  UNAUTHENTICATED: 401,
+  PERMISSION_DENIED: 403,
+  NOT_FOUND: 404,
+  ALREADY_EXISTS: 409,
+};
+
+export function toHttpStatus({ code }: HighwaterError): number {
+  return clientErrors[errorTable[code].status] ?? (code.startsWith('INVALID') ? 400 : 503);
 }
 
 /** A signal that aborts when the response completes or the client disconnects. */

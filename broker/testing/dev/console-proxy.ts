@@ -24,7 +24,11 @@ import {
   requireLoopbackHost,
   requireSameOrigin,
 } from '../../listeners/http/access.ts';
-import { actionsPath, serializePerConnection } from '../../listeners/http/http-server.ts';
+import {
+  actionsPath,
+  requestUrl,
+  serializePerConnection,
+} from '../../listeners/http/http-server.ts';
 import { apiHeaders, sendJson, sendJsonError } from '../../listeners/http/responses.ts';
 import { sendConsoleFile } from '../../listeners/http/static-files.ts';
 import type { ClusterControl } from './cluster-control.ts';
@@ -105,7 +109,7 @@ async function handleRequest(
   const { control, relay, sample, lessons, faults } = backend;
   const { headers, method } = request;
   requireLoopbackHost(headers.host);
-  const { pathname, search, searchParams } = new URL(request.url ?? '/', 'http://own');
+  const { pathname, search, searchParams } = requestUrl(request);
   if (pathname.startsWith('/api/')) rejectOtherSites(headers);
   if (method === 'POST') requireSameOrigin(request);
   if (lessons !== undefined && pathname.startsWith('/api/lessons'))

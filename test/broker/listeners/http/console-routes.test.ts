@@ -71,6 +71,20 @@ describe('web console API', () => {
     expect(statuses).toEqual([503, 503]);
   });
 
+  it('blames the request, not the cluster, for a URL with a wrong offset or name', async () => {
+    await using cluster = await startCluster({ nodes: 1 });
+    await using client = await connect({ brokers: cluster.brokers });
+    await client.admin.createTopic({ name: 'orders', partitions: 1 });
+    const statuses = [
+      'records?topic=orders&from=%',
+      'records?topic=orders&from=99',
+      'value?topic=orders&partition=0&offset=99',
+      'queue?name=none',
+      'transaction?id=none',
+    ].map(async (path) => (await fetch(`http://${cluster.httpAddresses[0]}/api/${path}`)).status);
+    expect(await Promise.all(statuses)).toEqual([400, 400, 400, 404, 404]);
+  });
+
   it('rejects reads that a browser makes for another site', async () => {
     await using cluster = await startCluster({ nodes: 1 });
     const url = `http://${cluster.httpAddresses[0]}/api/session`;

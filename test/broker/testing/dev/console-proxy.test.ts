@@ -63,6 +63,15 @@ describe('console proxy', () => {
     ]);
   });
 
+  it.each(['//', '//[/api/session', 'http://host:port/'])(
+    'answers the malformed URL %s with 400',
+    async (path) => {
+      const { address } = await proxyWithStubNode();
+      const page = request(address, { path }).end();
+      expect(await once(page, 'response')).toMatchObject([{ statusCode: 400 }]);
+    },
+  );
+
   it('forwards HEAD /api/live as a HEAD request', async () => {
     const { node, address } = await proxyWithStubNode();
     node.on('request', ({ method }, response) =>
