@@ -239,12 +239,12 @@ const appliedDefinitions = {
   'mirrored.from': {
     type: {
       kind: 'text',
-      pattern: /^([!-~]{1,128}\/[\w-]{1,64}(@0)?)?$/,
+      pattern: /^([!-~]{1,128}\/[\w-]{1,64}(@[\w.,]{1,4096})?)?$/,
       expected: 'CLUSTER_ID/TOPIC_ID, or empty',
     },
     default: '',
     description:
-      'Set by `highwater mirror` to the IDs of the source, so that it never mixes two topics. @0 means that the source had deleted nothing yet.',
+      'Set by `highwater mirror` to the IDs of the source, so that it never mixes two topics. After an @, it lists `acls` if those are copied, and the settings that `--config` has replaced.',
   },
 } as const satisfies SettingTable;
 

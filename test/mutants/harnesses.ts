@@ -45,6 +45,7 @@ import type * as IdleIds from '../sim/scenarios/idle-transactional-ids.ts';
 import type * as Sequences from '../sim/scenarios/kafka-sequences.ts';
 import type * as Locks from '../sim/scenarios/lock-contention.ts';
 import type * as LostLogs from '../sim/scenarios/lost-logs.ts';
+import type * as Switches from '../sim/scenarios/mirror-switches.ts';
 import type * as Mirrors from '../sim/scenarios/mirrors.ts';
 import type * as Controls from '../sim/scenarios/queue-controls.ts';
 import type * as Prefetch from '../sim/scenarios/queue-prefetch.ts';
@@ -520,6 +521,18 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectSourceDecidesRetention(),
     (module) => module.expectPromotionWaitsForQuiet(),
     (module) => module.expectTruncationStops({}, false),
+  ]),
+  scenarioHarness<typeof Switches>('mirror', 'test/sim/scenarios/mirror-switches.ts', [
+    (module) => module.expectNoPlanAllowsTooMuch(),
+    (module) => module.expectUncopiedDenialGrantsNothing(),
+    (module) => module.expectNeededDenialKept(),
+    (module) => module.expectDenialBeforeRecords(),
+    (module) => module.expectDenialOnEveryBroker(),
+    (module) => module.expectRevocationAfterCrash(),
+    (module) => module.expectPromotedRightsKept(),
+    (module) => module.expectPromotionReconciles(),
+    (module) => module.expectDeletedOffsetsRemoved(false),
+    (module) => module.expectRefusedSettingBlocks(),
   ]),
   scenarioHarness<typeof Descriptors>('descriptors', 'test/sim/scenarios/descriptors.ts', [
     (module) => module.expectWideWritesSurvive('os'),

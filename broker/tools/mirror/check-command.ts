@@ -21,10 +21,11 @@ import {
   requireOptions,
   withClusters,
 } from './command-support.ts';
+import { countWanted } from './core/acls.ts';
 import { type Obstacle, selectCommitted } from './core/committed-batches.ts';
 import { describeStop, partitionName } from './core/progress.ts';
-import { type SourceSetting, selectAcls, type TopicPair } from './core/topics.ts';
-import { readAcls, readGroups, readSettings } from './kafka-admin.ts';
+import { type SourceSetting, type TopicPair } from './core/topics.ts';
+import { readAcls, readGroups, readSettings, settingsOf } from './kafka-admin.ts';
 import { inspect } from './promotion.ts';
 
 export const mirrorCheckCommand: Command = {
@@ -110,8 +111,7 @@ async function checkTopics(
     if (pair.state === 'stopped') problems.push(pair.problem);
     if (pair.state !== 'new') continue;
     try {
-      const own = settings.get(pair.name) ?? [];
-      if (own instanceof HighwaterError) throw own;
+      const own = settingsOf(settings, pair.name);
       const plan = planTopic(pair.source, own);
       await clusters.validateTopic(plan);
       const obstacle = await findObstacle(clusters, pair.name, 0);
@@ -182,14 +182,14 @@ async function checkGroupsAndAcls(
   }
   try {
     const { acls, unsupported } = await readAcls(source);
-    const count = selectAcls(
-      acls,
+    const count = countWanted(
+      { acls, unsupported },
       pairs.map(({ name }) => name),
-    ).length;
+    );
     if (count > 0) copied.push(`${plural(count, 'ACL')}, if you add --acls to "mirror run"`);
     if (acls.length > count)
       left.push(`${plural(acls.length - count, 'ACL')} on the cluster, or for other topics`);
-    left.push(...unsupported);
+    left.push(...unsupported.map(({ description }) => description));
   } catch (caught) {
     left.push(`ACLs: ${HighwaterError.from(caught).message}`);
   }

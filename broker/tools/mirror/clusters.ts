@@ -2,11 +2,14 @@
 
 import type { Client } from '../../../client/client.ts';
 import { CopyWriter } from '../../../client/copy-writer.ts';
-import { isKafkaError } from '../../../client/kafka/errors.ts';
+import { checkKafkaResult, isKafkaError } from '../../../client/kafka/errors.ts';
 import { type KafkaClient, kafkaTimeoutMs } from '../../../client/kafka/kafka-client.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
+import { metadataService } from '../../../proto/generated/highwater/v1/metadata.ts';
+import { offsetDeleteApi } from '../../../proto/kafka/messages/groups.ts';
 import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { groupBy } from '../../../proto/model/group-by.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { noDefaults } from '../../../proto/model/topic-defaults.ts';
@@ -14,8 +17,10 @@ import { guardLockFor, type MirrorPhase } from '../../../proto/model/topic-state
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { retry } from '../../../proto/runtime/retry.ts';
-import { type GroupState, planCommits } from './core/progress.ts';
+import { type GroupOffset, type GroupState, planCommits, planRemovals } from './core/progress.ts';
 import {
+  type CopyChoices,
+  formatMark,
   type LocalTopic,
   type MirroredTopic,
   pairTopics,
@@ -25,7 +30,15 @@ import {
   type SourceTopic,
   type TopicPair,
 } from './core/topics.ts';
-import { type GroupQuery, readGroups, readTopics } from './kafka-admin.ts';
+import {
+  type CoordinatedGroup,
+  type GroupQuery,
+  readGroups,
+  readSettings,
+  readTopics,
+  requireVisible,
+  settingsOf,
+} from './kafka-admin.ts';
 import { KafkaLogs } from './kafka-logs.ts';
 import { PartitionPair } from './partition-pair.ts';
 
@@ -40,8 +53,7 @@ export interface ClustersOptions {
 }
 
 /** The operator's choices for new topics. */
-export interface TopicChoices {
-  readonly overrides: ReadonlyMap<string, string>;
+export interface TopicChoices extends Pick<CopyChoices, 'overrides'> {
   readonly replicationFactor: number | undefined;
 }
 
@@ -52,6 +64,8 @@ export interface NewTopic extends SettingsPlan {
 
 /** Outlasts a failover. A partition that is down for longer must free its share of the memory. */
 const writeTimeoutMs = 20_000;
+/** A broker that is down for longer has been fenced by the next attempt. */
+const brokerTimeoutMs = 5_000;
 const concurrentCalls = 16;
 
 export class Clusters {
@@ -97,14 +111,34 @@ export class Clusters {
   }
 
   async localTopics(): Promise<LocalTopic[]> {
+    return (await this.allLocalTopics()).filter(({ name }) => this.#options.selectsTopic(name));
+  }
+
+  /** Includes those that are not selected. */
+  async allLocalTopics(): Promise<LocalTopic[]> {
     const { calls, metadata } = this.client.context;
     await calls.catchUp({ signal: this.signal });
     return [...metadata.view.topicsById.values()]
-      .filter(({ name, isInternal }) => !isInternal && this.#options.selectsTopic(name))
+      .filter(({ isInternal }) => !isInternal)
       .map(({ name, topicId, config, defaults = noDefaults, partitions }) => {
         const replicas = partitions[0] === undefined ? 1 : targetReplicas(partitions[0]).length;
         return { name, topicId, config, defaults, partitions: partitions.length, replicas };
       });
+  }
+
+  /** Resolves once every live broker here has applied the changes of metadata so far. */
+  async awaitBrokers(): Promise<void> {
+    const { calls, metadata } = this.client.context;
+    const limits = { signal: this.signal, timeoutMs: brokerTimeoutMs };
+    await calls.catchUp({ signal: this.signal });
+    const { brokers, revision } = metadata.view;
+    const request = { topics: ['-'], minRevision: revision, linearizable: false };
+    const live = [...brokers.values()].filter(({ fenced }) => !fenced);
+    await Promise.all(
+      live.map(({ nodeId }) =>
+        calls.callBroker(nodeId, metadataService.getMetadata, request, limits),
+      ),
+    );
   }
 
   openPair(topic: MirroredTopic, partition: number, signal = this.signal): Promise<PartitionPair> {
@@ -151,21 +185,61 @@ export class Clusters {
 
   /** Throws if the topic, as it would be after its promotion, is not valid here. */
   async validateTopic(plan: NewTopic): Promise<void> {
-    if (plan.refused.length > 0)
-      throw new HighwaterError(
-        'INVALID_CONFIG',
-        `${plan.refused.join('; ')}; choose a value with --config`,
-      );
+    requireAccepted(plan);
     await this.#createTopic(plan, plan.changes, true);
   }
 
-  async createTopic(plan: NewTopic): Promise<void> {
+  async createTopic(plan: NewTopic, choices: CopyChoices): Promise<void> {
     await this.validateTopic(plan);
     const marks = [
       ['guard.lock', guardLockFor({ kind: 'mirroring', phase: 'copying' })],
-      ['mirrored.from', plan.source.origin],
+      ['mirrored.from', formatMark(plan.source.origin, choices)],
     ] as const;
     await this.#createTopic(plan, new Map([...plan.changes, ...marks]), false);
+  }
+
+  /** Resolves to the failures. */
+  async copySettings(
+    topics: readonly MirroredTopic[],
+    choicesOf: (topic: LocalTopic) => CopyChoices,
+  ): Promise<string[]> {
+    const names = topics.map(({ name }) => name);
+    const settings = await this.persist(() => readSettings(this.source, names));
+    const failures: string[] = [];
+    await forEachConcurrent(topics, concurrentCalls, async (topic) => {
+      try {
+        await this.#applySettings(topic, settingsOf(settings, topic.name), choicesOf(topic.local));
+      } catch (caught) {
+        const { message } = HighwaterError.from(caught);
+        failures.push(`the settings of topic "${topic.name}" cannot be copied: ${message}`);
+      }
+    });
+    return failures;
+  }
+
+  /**
+   * Removes the offsets that the source no longer has. No guard fences this, so only a promotion may do it.
+   * Resolves to the groups that lost offsets, and to the failures.
+   */
+  async removeStaleOffsets(groups: readonly GroupState[], topics: readonly MirroredTopic[]) {
+    const sources = new Map(groups.map((state) => [state.group, state]));
+    const [cleared, failures]: [string[], string[]] = [[], []];
+    // Until a coordinator has seen the promotion's guard, a mirror could commit them again.
+    await this.awaitBrokers();
+    for (const local of await readGroups(this.local, this.groupQuery(topics))) {
+      const stale = planRemovals(sources.get(local.group), local);
+      if (stale.length === 0) continue;
+      try {
+        await requireVisible(this.source, local.group);
+        await this.#removeOffsets(local, stale);
+        cleared.push(local.group);
+      } catch (caught) {
+        const { message, retriable } = HighwaterError.from(caught);
+        if (retriable) throw caught;
+        failures.push(describeRefusedGroup(local.group, message));
+      }
+    }
+    return { cleared, failures };
   }
 
   /**
@@ -233,6 +307,37 @@ export class Clusters {
     });
   }
 
+  async #applySettings(
+    { name, source, local }: MirroredTopic,
+    settings: readonly SourceSetting[],
+    choices: CopyChoices,
+  ): Promise<void> {
+    const plan = planSettings(settings, local, { ...choices, copiesTiering: false });
+    const changes = new Map(plan.changes);
+    const mark = formatMark(source.origin, choices);
+    if (mark !== local.config.get('mirrored.from')) changes.set('mirrored.from', mark);
+    const { signal } = this;
+    if (changes.size > 0)
+      await this.client.admin.alterTopic(name, Object.fromEntries(changes), { signal });
+    requireAccepted(plan);
+  }
+
+  async #removeOffsets(
+    { group: groupId, coordinator }: CoordinatedGroup,
+    offsets: readonly GroupOffset[],
+  ): Promise<void> {
+    const topics = Array.from(
+      groupBy(offsets, ({ topic }) => topic),
+      ([name, own]) => ({
+        name,
+        partitions: own.map(({ partition }) => ({ partitionIndex: partition })),
+      }),
+    );
+    const response = await this.local.send(coordinator, offsetDeleteApi, { groupId, topics });
+    for (const result of [response, ...response.topics.flatMap(({ partitions }) => partitions)])
+      checkKafkaResult('removing its offsets here', result);
+  }
+
   async #createTopic(
     { source, replicas }: NewTopic,
     config: ReadonlyMap<string, string>,
@@ -254,6 +359,12 @@ export class Clusters {
       { signal: this.signal },
     );
   }
+}
+
+function requireAccepted({ refused }: SettingsPlan): void {
+  if (refused.length === 0) return;
+  const advice = 'choose a value with --config in "highwater mirror run"';
+  throw new HighwaterError('INVALID_CONFIG', `${refused.join('; ')}; ${advice}`);
 }
 
 export function describeRefusedGroup(group: string, reason: string): string {

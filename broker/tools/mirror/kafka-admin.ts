@@ -2,9 +2,10 @@
 
 import { checkKafkaResult, toKafkaError } from '../../../client/kafka/errors.ts';
 import type { KafkaClient } from '../../../client/kafka/kafka-client.ts';
-import { anyCode, fromCreation, permissionCodes } from '../../../proto/kafka/acl-codes.ts';
+import { anyCode, fromCreation, operationCodes } from '../../../proto/kafka/acl-codes.ts';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
-import { describeConfigsApi } from '../../../proto/kafka/messages/admin.ts';
+import { describeClusterApi, describeConfigsApi } from '../../../proto/kafka/messages/admin.ts';
+import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import {
   consumerGroupDescribeApi,
   describeGroupsApi,
@@ -14,16 +15,22 @@ import {
 import { describeAclsApi } from '../../../proto/kafka/messages/security.ts';
 import { shareGroupDescribeApi } from '../../../proto/kafka/messages/share-groups.ts';
 import { isReservedTopicName, kafkaOffsetsTopic } from '../../../proto/metadata/topic-name.ts';
-import type { Acl } from '../../../proto/model/acls.ts';
+import { type Acl, validateName, validatePrincipal } from '../../../proto/model/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { decodeSubscription } from '../../coordinator/group/core/consumer-protocol.ts';
+import { featureName } from '../../listeners/kafka/api-versions.ts';
+import type { SourceAcls, UnsupportedAcl } from './core/acls.ts';
 import type { GroupState } from './core/progress.ts';
 import type { SourceSetting, SourceTopic } from './core/topics.ts';
 
 export interface GroupQuery {
   readonly selects: (group: string) => boolean;
   readonly topics: ReadonlySet<string>;
+}
+
+export interface CoordinatedGroup extends GroupState {
+  readonly coordinator: number;
 }
 
 /** A group as its coordinator lists it. */
@@ -90,9 +97,23 @@ export async function readSettings(
   return found;
 }
 
+/** Takes one topic from the result of `readSettings`, or throws its error. */
+export function settingsOf(
+  found: Awaited<ReturnType<typeof readSettings>>,
+  topic: string,
+): SourceSetting[] {
+  const own =
+    found.get(topic) ?? new HighwaterError('UNKNOWN_TOPIC', 'the source has no settings for it');
+  if (own instanceof HighwaterError) throw own;
+  return own;
+}
+
 /** Resolves to the selected groups, with their offsets in these topics. */
-export async function readGroups(client: KafkaClient, query: GroupQuery): Promise<GroupState[]> {
-  const groups: GroupState[] = [];
+export async function readGroups(
+  client: KafkaClient,
+  query: GroupQuery,
+): Promise<CoordinatedGroup[]> {
+  const groups: CoordinatedGroup[] = [];
   await forEachConcurrent(await listGroups(client, query), concurrentGroups, async (listed) => {
     const { groupId: group, protocolType, groupType } = listed;
     const isShareGroup = groupType.toLowerCase() === 'share';
@@ -102,6 +123,7 @@ export async function readGroups(client: KafkaClient, query: GroupQuery): Promis
     const offsets = stable ?? (await fetch(false)) ?? [];
     groups.push({
       group,
+      coordinator: listed.node,
       hasHadMembers: protocolType !== '',
       isShareGroup,
       offsets,
@@ -129,10 +151,7 @@ export async function findActiveGroups(
   return active;
 }
 
-/** `unsupported` describes the ACLs that Highwater has no equivalent of. Fails if one of them is a denial. */
-export async function readAcls(
-  client: KafkaClient,
-): Promise<{ readonly acls: Acl[]; readonly unsupported: string[] }> {
+export async function readAcls(client: KafkaClient): Promise<SourceAcls> {
   const filter = {
     resourceTypeFilter: anyCode,
     patternTypeFilter: anyCode,
@@ -145,25 +164,56 @@ export async function readAcls(
   const isDenied = response.errorCode === kafkaErrors.CLUSTER_AUTHORIZATION_FAILED;
   const errorMessage = isDenied ? 'the user needs describe on the cluster' : response.errorMessage;
   checkKafkaResult('reading the ACLs', { ...response, errorMessage });
-  const [acls, unsupported]: [Acl[], string[]] = [[], []];
+  const [acls, unsupported]: [Acl[], UnsupportedAcl[]] = [[], []];
   for (const resource of response.resources)
     for (const entry of resource.acls) {
-      const acl = fromCreation({
-        ...resource,
-        ...entry,
-        resourcePatternType: resource.patternType,
-      });
-      const subject = `the ACL of ${entry.principal} on "${resource.resourceName}"`;
+      const creation = { ...resource, ...entry, resourcePatternType: resource.patternType };
+      const acl = fromCreation(creation);
       if (typeof acl !== 'string') acls.push(acl);
-      else if (entry.permissionType !== permissionCodes.deny)
-        unsupported.push(`${subject}: ${acl}`);
       else
-        throw new HighwaterError(
-          'INVALID_CONFIG',
-          `${subject} is a denial that cannot be copied, so the others would allow too much: ${acl}`,
-        );
+        unsupported.push({
+          description: `the ACL of ${entry.principal} on "${resource.resourceName}" cannot be copied: ${acl}`,
+          reach: reachOf(creation),
+        });
     }
   return { acls, unsupported };
+}
+
+/** Throws if `readAcls` may lack a denial. Unlike Kafka, Highwater shows all ACLs only to those who may change them. */
+export async function requireAllAclsVisible(client: KafkaClient): Promise<void> {
+  const software = { clientSoftwareName: 'highwater', clientSoftwareVersion: 'mirror' };
+  const { supportedFeatures } = await client.sendToController(apiVersionsApi, software);
+  if (!supportedFeatures.some(({ name }) => name === featureName)) return;
+  const cluster = await client.sendToController(describeClusterApi, {
+    includeClusterAuthorizedOperations: true,
+  });
+  checkKafkaResult('describing the source', cluster);
+  if ((cluster.clusterAuthorizedOperations & (1 << operationCodes.alter)) !== 0) return;
+  throw new HighwaterError(
+    'PERMISSION_DENIED',
+    'the source is a Highwater cluster, which may hide denials from the user in --from-user; grant it alter on that cluster',
+  );
+}
+
+/** Widens an ACL until it is valid. A principal such as `Group:staff` may stand for any user. */
+function reachOf(creation: Parameters<typeof fromCreation>[0]): Acl | undefined {
+  const { principal, resourceName } = creation;
+  const reach = fromCreation({
+    ...creation,
+    principal: validatePrincipal(principal) === undefined ? principal : 'User:*',
+    resourceName: validateName('name', resourceName) === undefined ? resourceName : '*',
+    host: '*',
+    operation: operationCodes.all,
+  });
+  return typeof reach === 'string' ? undefined : reach;
+}
+
+/** Throws if the user may not describe this group. A list of groups leaves those out without an error. */
+export async function requireVisible(client: KafkaClient, groupId: string): Promise<void> {
+  // Any broker checks the right before it checks whether it is the coordinator.
+  const response = await client.sendToController(offsetFetchApi, { groupId });
+  if (response.errorCode === kafkaErrors.GROUP_AUTHORIZATION_FAILED)
+    checkKafkaResult('reading its offsets', response);
 }
 
 /** Asks every broker, because FindCoordinator would make a new Kafka cluster create its offsets topic. */

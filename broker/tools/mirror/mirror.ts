@@ -1,30 +1,23 @@
 /**
  * A running mirror. Each round creates the topics and partitions that are new on the source, and copies
- * group offsets. Records are copied continuously, by one `PartitionCopy` each.
+ * group offsets. Records are copied continuously, by one `PartitionCopy` each. If ACLs are
+ * copied, they come before all of these.
  *
  * It keeps no state of its own. Its lock only saves work: the brokers accept each offset once, and refuse
  * a mirror whose topic has been promoted.
  */
 
-import { type Acl, aclKey } from '../../../proto/model/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
 import { throwIfAborted } from '../../../proto/runtime/abort.ts';
 import { forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { AclGate } from './acl-copy.ts';
 import type { Clusters, TopicChoices } from './clusters.ts';
 import { type GroupState, partitionName } from './core/progress.ts';
-import {
-  isMirror,
-  type MirroredTopic,
-  planSettings,
-  type SourceTopic,
-  selectAcls,
-  type TopicPair,
-} from './core/topics.ts';
-import { readAcls, readGroups, readSettings } from './kafka-admin.ts';
+import { isMirror, type MirroredTopic, type SourceTopic, type TopicPair } from './core/topics.ts';
+import { readGroups, readSettings, settingsOf } from './kafka-admin.ts';
 import { KafkaLogs, maxFetchBytes } from './kafka-logs.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
 
@@ -45,9 +38,8 @@ interface PendingOffsets {
 
 const maxHeldBytes = 24 * 1024 * 1024;
 const minFetchBytes = 16 * 1024;
-/** Settings and ACLs are copied in every such round. */
+/** Settings are copied in every such round. */
 const thoroughEvery = 6;
-const aclsPerRequest = 500;
 
 export class Mirror {
   copiedBytes = 0;
@@ -61,8 +53,7 @@ export class Mirror {
   readonly #copies = new Map<string, PartitionCopy>();
   /** The last failure of each step, or of each topic in it. */
   readonly #failures = new Map<string, string>();
-  /** The source's ACLs as of the last round, and whether this mirror has added each. */
-  readonly #acls = new Map<string, { readonly acl: Acl; readonly isAdded: boolean }>();
+  readonly #acls: AclGate | undefined;
   #pairs: readonly TopicPair[] = [];
   #heldBytes = 0;
   #pending: PendingOffsets | undefined;
@@ -73,6 +64,7 @@ export class Mirror {
     this.#clusters = clusters;
     this.#options = options;
     this.#offsetsAtMs = clock.now();
+    this.#acls = options.copiesAcls ? new AclGate(clusters, options.warn) : undefined;
     this.#rate = new TokenBucket(clock, options.bytesPerSecond);
     const admit = async (): Promise<number> => {
       await this.#rate.take(0);
@@ -88,6 +80,7 @@ export class Mirror {
     this.#copyContext = {
       ...options,
       clusters,
+      acls: this.#acls,
       logs: new KafkaLogs(source, { admit, onFetched: (bytes) => this.#rate.consume(bytes) }),
       behind: new Set(),
       checks: new Semaphore(128),
@@ -150,7 +143,7 @@ export class Mirror {
     await this.#step('copy the group offsets', () => this.#copyOffsets());
     if (!isThorough) return;
     await this.#step('copy the settings', () => this.#copySettings());
-    if (this.#options.copiesAcls) await this.#step('copy the ACLs', () => this.#copyAcls());
+    this.#acls?.recheck();
     // A partition that cannot be reached reports that itself, once it has something to copy.
     await Promise.allSettled(this.partitions.map((copy) => copy.maintain()));
   }
@@ -183,9 +176,20 @@ export class Mirror {
     );
   }
 
+  /** Also copies the ACLs, so that they precede new topics and group offsets. */
+  async #survey(): Promise<TopicPair[]> {
+    const pairs = await this.#clusters.survey();
+    if (this.#acls === undefined) return pairs;
+    this.#acls.mirrors = pairs.flatMap(({ state, name }) =>
+      state === 'new' || state === 'copying' ? name : [],
+    );
+    await this.#acls.pass();
+    return pairs;
+  }
+
   async #copyTopics(): Promise<void> {
     const { client, signal } = this.#clusters;
-    const found = await this.#clusters.survey();
+    const found = await this.#survey();
     const added = found.flatMap((pair) => (pair.state === 'new' ? pair.source : []));
     const grown = found.flatMap((pair) =>
       pair.state === 'copying' && pair.local.partitions < pair.source.partitions ? pair.source : [],
@@ -193,7 +197,7 @@ export class Mirror {
     await this.#createTopics(added);
     for (const { name, partitions } of grown)
       await client.admin.addPartitions(name, partitions, { signal });
-    this.#pairs = added.length + grown.length > 0 ? await this.#clusters.survey() : found;
+    this.#pairs = added.length + grown.length > 0 ? await this.#survey() : found;
     const wanted = new Set<string>();
     for (const topic of this.#copying)
       for (
@@ -226,39 +230,15 @@ export class Mirror {
     );
     await forEachConcurrent(topics, 8, (topic) =>
       this.#step(purposeOf(topic.name), async () => {
-        const own =
-          settings.get(topic.name) ??
-          new HighwaterError('UNKNOWN_TOPIC', 'the source has no settings for it');
-        if (own instanceof HighwaterError) throw own;
-        await this.#clusters.createTopic(plan(topic, own));
+        const planned = plan(topic, settingsOf(settings, topic.name));
+        await this.#clusters.createTopic(planned, this.#options);
         this.#options.note(`Created topic "${topic.name}".`);
       }),
     );
   }
 
   async #copySettings(): Promise<void> {
-    const { client, source, signal } = this.#clusters;
-    const topics = this.#copying;
-    const settings = await readSettings(
-      source,
-      topics.map(({ name }) => name),
-    );
-    const failures: string[] = [];
-    for (const { name, local } of topics) {
-      const fail = ({ message }: { readonly message: string }) =>
-        failures.push(`topic "${name}": ${message}`);
-      const own = settings.get(name) ?? [];
-      if (own instanceof HighwaterError) fail(own);
-      const { changes, refused } = planSettings(Array.isArray(own) ? own : [], local, {
-        ...this.#options,
-        copiesTiering: false,
-      });
-      for (const message of refused) fail({ message });
-      if (changes.size > 0)
-        await client.admin
-          .alterTopic(name, Object.fromEntries(changes), { signal })
-          .catch((caught: unknown) => fail(HighwaterError.from(caught)));
-    }
+    const failures = await this.#clusters.copySettings(this.#copying, () => this.#options);
     if (failures.length > 0)
       throw new HighwaterError('INVALID_CONFIG', failures.slice(0, 3).join('; '));
   }
@@ -299,45 +279,5 @@ export class Mirror {
       return [copy, end] as const;
     });
     return { groups, readAtMs, ends: new Map(await Promise.all(ends)) };
-  }
-
-  /** Adds each ACL once, denials first, so that an operator can remove it here. Revokes those that it has added. */
-  async #copyAcls(): Promise<void> {
-    const { client, source, signal } = this.#clusters;
-    const { acls, unsupported } = await readAcls(source);
-    for (const acl of unsupported) this.#options.warn(`not copying ${acl}`);
-    const present = new Set((await client.admin.acls.list({}, { signal })).map(aclKey));
-    const fresh = selectAcls(
-      acls,
-      this.#copying.map(({ name }) => name),
-    )
-      .filter((acl) => !this.#acls.has(aclKey(acl)))
-      .sort((a, b) => Number(b.permission === 'deny') - Number(a.permission === 'deny'));
-    while (fresh.length > 0) {
-      const add = fresh.splice(0, aclsPerRequest);
-      await client.admin.acls.alter({ add }, { signal });
-      for (const acl of add)
-        this.#acls.set(aclKey(acl), { acl, isAdded: !present.has(aclKey(acl)) });
-    }
-    const current = new Set(acls.map(aclKey));
-    // Once a topic is promoted, its applications are here, and lose their rights on the source on purpose.
-    const promoted = (await this.#clusters.localTopics()).filter(({ config }) => {
-      const state = topicState(config.get('guard.lock'));
-      return (
-        config.has('mirrored.from') && (state.kind !== 'mirroring' || state.phase !== 'copying')
-      );
-    });
-    const inUse = new Set(
-      selectAcls(
-        Array.from(this.#acls.values(), ({ acl }) => acl),
-        promoted.map(({ name }) => name),
-      ),
-    );
-    for (const [key, { acl, isAdded }] of this.#acls) {
-      // It stays known, so that the other ACLs of its principal stay in use too.
-      if (current.has(key) || inUse.has(acl)) continue;
-      if (isAdded) await client.admin.acls.alter({ remove: [acl] }, { signal });
-      this.#acls.delete(key);
-    }
   }
 }

@@ -12,6 +12,7 @@ import { Backoff } from '../../../proto/runtime/backoff.ts';
 import type { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { Replay } from '../../backup/core/replay.ts';
+import type { AclGate } from './acl-copy.ts';
 import type { Clusters } from './clusters.ts';
 import { selectCommitted } from './core/committed-batches.ts';
 import { describeStop, partitionName, type Stop } from './core/progress.ts';
@@ -30,6 +31,8 @@ export interface Skip {
 /** What all copies of a mirror share. */
 export interface CopyContext {
   readonly clusters: Clusters;
+  /** Undefined unless ACLs are copied. */
+  readonly acls: AclGate | undefined;
   /** Reads from the source within the mirror's limits. */
   readonly logs: KafkaLogs;
   /** The copies whose last read did not reach the end of the source. */
@@ -230,7 +233,8 @@ export class PartitionCopy {
   }
 
   async #append(replay: Replay, batches: readonly Buffer[], end: number): Promise<void> {
-    const { clusters, appends } = this.#context;
+    const { clusters, acls, appends } = this.#context;
+    await acls?.pass();
     await appends.run(async () => {
       for (const request of replay.requests(batches, end)) {
         await clusters.writer.append(this.target, request);

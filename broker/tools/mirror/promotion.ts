@@ -1,6 +1,6 @@
 /**
  * Turns mirrors into ordinary topics. It first changes their guard, which shuts out every mirror process,
- * then copies the last group offsets, and only then lets producers in. Each step can be repeated.
+ * then copies the last ACLs, settings and group offsets, and only then lets producers in. Each step can be repeated.
  */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
@@ -9,6 +9,7 @@ import { offset } from '../../../proto/model/offset.ts';
 import { guardLockFor, type MirrorPhase } from '../../../proto/model/topic-state.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
+import { adoptAcls, copyAcls } from './acl-copy.ts';
 import type { Clusters } from './clusters.ts';
 import {
   describeDeletedPrefixes,
@@ -18,7 +19,13 @@ import {
   partitionName,
   type Sample,
 } from './core/progress.ts';
-import { isMirror, type LocalTopic, type MirroredTopic, type TopicPair } from './core/topics.ts';
+import {
+  isMirror,
+  type LocalTopic,
+  type MirroredTopic,
+  readMark,
+  type TopicPair,
+} from './core/topics.ts';
 import { findActiveGroups, readGroups } from './kafka-admin.ts';
 
 export interface Promotion {
@@ -27,9 +34,14 @@ export interface Promotion {
   /** The groups whose offsets were copied. Undefined if that was not tried. */
   readonly groups?: readonly string[];
   readonly blockers: readonly string[];
-  /** What may be missing, or may surprise. */
+  /** What should have carried over, but may not have. The topics were promoted without it. */
+  readonly omissions: readonly string[];
+  /** What may surprise, although nothing is missing. */
   readonly warnings: readonly string[];
 }
+
+/** What some last steps have found. */
+type Findings = Pick<Promotion, 'blockers' | 'omissions' | 'warnings'>;
 
 export interface Inspection {
   /** The topics that are still mirrors. */
@@ -40,6 +52,10 @@ export interface Inspection {
 }
 
 const concurrentPartitions = 128;
+const oldOffsets =
+  'groups resume from the offsets that were last copied, so they may repeat records, or miss those that the source has deleted since. One whose offsets were never copied starts as a new group';
+const oldSettings =
+  'settings and ACLs are as they were last copied, and a group that the source has deleted keeps its offsets';
 
 /** Reads the state of every mirrored partition from both clusters. */
 export async function inspect(
@@ -96,7 +112,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
     frozen: readonly MirroredTopic[],
   ): Promise<Promotion> => {
     await setPhase(clusters, frozen, 'copying');
-    return { topics: [], blockers, warnings: [] };
+    return { topics: [], blockers, omissions: [], warnings: [] };
   };
   const blockers = findBlockers(before, settled);
   if (blockers.length > 0)
@@ -104,48 +120,69 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
       blockers,
       topics.filter(({ state }) => state === 'promoting'),
     );
-  const finish = async () => {
+  const found = await attempt(async () => {
     await setPhase(clusters, topics, 'promoting');
-    const { refusals, warnings } = await copyLastChanges(clusters, settled);
-    return { warnings, late: [...refusals, ...findBlockers(settled, await sample(clusters))] };
-  };
-  const { warnings, late } = await finish().catch((caught: unknown) => ({
-    warnings: [],
-    late: [HighwaterError.from(caught).message],
-  }));
-  if (late.length > 0) return giveUp(late, topics);
-  await setPhase(clusters, topics, 'promoted');
+    const copied = [await reconcile(clusters, settled), await copyLastOffsets(clusters, settled)];
+    return merge(...copied, { blockers: findBlockers(settled, await sample(clusters)) });
+  });
+  if (found.blockers.length > 0) return giveUp(found.blockers, topics);
+  await open(
+    clusters,
+    topics.map(({ local }) => local),
+  );
   const groups = settled.groups.flatMap(({ group, offsets }) => (offsets.length > 0 ? group : []));
-  warnings.push(...describeDeletedPrefixes(settled.partitions));
-  return { topics: topics.map(({ name }) => name), groups, blockers: [], warnings };
+  return { ...found, topics: topics.map(({ name }) => name), groups };
 }
 
 /** Promotes whatever has been copied. Without `hasSource`, the source is not asked. */
 export async function forcePromotion(clusters: Clusters, hasSource: boolean): Promise<Promotion> {
   const topics = (await clusters.localTopics()).filter(isMirror);
+  if (topics.length === 0) return { ...merge(), topics: [] };
   await setPhase(clusters, topics, 'promoting');
   const last = hasSource ? await sample(clusters).catch(() => undefined) : undefined;
-  const warnings =
+  const { blockers, omissions, warnings } =
     last === undefined
-      ? await describeEnds(clusters, topics)
-      : findBlockers(last, last).map((blocker) => blocker.replace(/(; |\. [A-Z]).*$/, ''));
+      ? merge({ omissions: [...(await describeEnds(clusters, topics)), oldOffsets, oldSettings] })
+      : await copyWhatIsSafe(clusters, last);
+  await open(clusters, topics);
+  return {
+    topics: topics.map(({ name }) => name),
+    blockers: [],
+    omissions: [...blockers, ...omissions],
+    warnings,
+  };
+}
+
+async function copyWhatIsSafe(clusters: Clusters, last: Sample & Inspection): Promise<Findings> {
+  const withoutAdvice = (blocker: string): string => blocker.replace(/(; |\. [A-Z]).*$/, '');
+  // Newer offsets could count inputs as done whose outputs were not copied.
   const isComplete =
-    last?.problems.length === 0 &&
+    last.problems.length === 0 &&
     last.partitions.every(
       ({ source, mirror, stop }) => stop === undefined && source.end === mirror.end,
     );
-  // Newer offsets could count inputs as done whose outputs were not copied.
-  const copied =
-    last !== undefined && isComplete
-      ? await copyLastChanges(clusters, last).catch(() => undefined)
-      : undefined;
-  if (copied !== undefined) warnings.push(...copied.refusals, ...copied.warnings);
-  else if (topics.length > 0)
-    warnings.push(
-      'groups resume from the offsets that were last copied, so they may repeat records. One whose offsets were never copied starts as a new group',
-    );
+  return merge(
+    { omissions: findBlockers(last, last).map(withoutAdvice) },
+    await attempt(() => reconcile(clusters, last)),
+    isComplete ? await attempt(() => copyLastOffsets(clusters, last)) : { omissions: [oldOffsets] },
+  );
+}
+
+async function open(clusters: Clusters, topics: readonly LocalTopic[]): Promise<void> {
+  // First, or a mirror of other topics would revoke these rights when the operator revokes them on the source.
+  await adoptAcls(clusters, topics);
   await setPhase(clusters, topics, 'promoted');
-  return { topics: topics.map(({ name }) => name), blockers: [], warnings };
+}
+
+function attempt(steps: () => Promise<Findings>): Promise<Findings> {
+  return steps().catch((caught: unknown) =>
+    merge({ blockers: [HighwaterError.from(caught).message] }),
+  );
+}
+
+function merge(...parts: readonly Partial<Findings>[]): Findings {
+  const all = (kind: keyof Findings): string[] => parts.flatMap((part) => part[kind] ?? []);
+  return { blockers: all('blockers'), omissions: all('omissions'), warnings: all('warnings') };
 }
 
 /** Reads the offsets before the ends, so that the ends include the outputs of all committed work. */
@@ -167,21 +204,54 @@ async function sample(clusters: Clusters): Promise<Sample & Inspection> {
   return { ...(await clusters.persist(readSourceGroups)), ...(await inspect(clusters, pairs)) };
 }
 
-/** Applies the deletions and group offsets that the mirror has not. */
-async function copyLastChanges(
+/** Brings everything up to date that does not depend on whether all records have been copied (S97). */
+async function reconcile(clusters: Clusters, last: Sample & Inspection): Promise<Findings> {
+  const { groups, topics, partitions } = last;
+  const acls = await copyLastAcls(clusters, topics);
+  const refusedSettings = await clusters.copySettings(topics, readMark);
+  const stale = await clusters.persist(() => clusters.removeStaleOffsets(groups, topics));
+  const removals = stale.cleared.map(
+    (group) => `group "${group}" has lost the offsets here that the source no longer has`,
+  );
+  await copyLastDeletions(clusters, last);
+  return merge(acls, {
+    blockers: [...refusedSettings, ...stale.failures],
+    warnings: [...removals, ...describeDeletedPrefixes(partitions)],
+  });
+}
+
+async function copyLastAcls(
   clusters: Clusters,
-  { groups, topics, partitions }: Sample & Inspection,
-) {
+  topics: readonly MirroredTopic[],
+): Promise<Findings> {
+  const names = topics.flatMap(({ name, local }) => (readMark(local).copiesAcls ? name : []));
+  if (names.length === 0) return merge();
+  const { refusals, omissions, warnings } = await clusters.persist(() => copyAcls(clusters, names));
+  return { blockers: refusals, omissions, warnings };
+}
+
+async function copyLastDeletions(
+  clusters: Clusters,
+  { topics, partitions }: Inspection,
+): Promise<void> {
   const topicIds = new Map(topics.map(({ name, local }) => [name, local.topicId]));
   await forEachConcurrent(partitions, 16, async ({ topic, partition, source, mirror }) => {
     const topicId = topicIds.get(topic);
-    if (topicId === undefined || mirror.start >= source.start) return;
+    // In a forced promotion, the mirror may end before the source starts.
+    const start = Math.min(source.start, mirror.end);
+    if (topicId === undefined || mirror.start >= start) return;
     const target = { topic, topicId, partition: partitionNumber(partition) };
     await clusters.persist(
-      () => clusters.writer.deleteRecords(target, offset(source.start), 'promoting'),
+      () => clusters.writer.deleteRecords(target, offset(start), 'promoting'),
       'GUARD_REQUIRED',
     );
   });
+}
+
+async function copyLastOffsets(
+  clusters: Clusters,
+  { groups, topics, partitions }: Sample & Inspection,
+): Promise<Findings> {
   const ends = new Map(partitions.map((state) => [partitionName(state), state.mirror.end]));
   // A coordinator refuses the commit until it has seen the new phase.
   const { locals, refusing, failures } = await clusters.persist(
@@ -197,7 +267,8 @@ async function copyLastChanges(
     );
   };
   return {
-    refusals: failures.concat(
+    omissions: [],
+    blockers: failures.concat(
       refusing.map(
         (group) =>
           `group "${group}" has members here, so it cannot take the source's newer offsets; stop them`,

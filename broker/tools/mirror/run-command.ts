@@ -38,7 +38,11 @@ export const mirrorRunCommand: Command = {
   options: mirrorOptions(
     'Required.',
     groupsOption,
-    { name: 'acls', description: 'Also copy the ACLs that concern these topics.' },
+    {
+      name: 'acls',
+      description:
+        'Also copy the ACLs that concern these topics, each before the records that it protects.',
+    },
     ...newTopicOptions,
     {
       name: 'rate',
@@ -91,6 +95,7 @@ async function runMirror(context: CommandContext): Promise<number> {
     const lockName =
       lockPrefix(await clusters.identify()) +
       createHash('sha256').update(selection).digest('hex').slice(0, 12);
+    if (options.copiesAcls) await requireEnforcedAcls(clusters);
     if (!(await checkSelection(context, clusters))) return exitCodes.failed;
     using _progress = reportProgress(context, clusters.clock, running);
     for (;;) {
@@ -137,6 +142,14 @@ function parseSkip(text: string): Skip {
   if (partition !== undefined) return { partition, from: Number(from), to: Number(to) };
   throw new UsageError(
     `--skip ${JSON.stringify(text)}: expected a place such as orders/0@1200, or a range such as orders/0@0-5000`,
+  );
+}
+
+async function requireEnforcedAcls({ client, signal }: Clusters): Promise<void> {
+  if (await client.admin.acls.areEnforced({ signal })) return;
+  throw new HighwaterError(
+    'INVALID_CONFIG',
+    'this cluster does not enforce ACLs, so anyone could read the copied records; turn on authentication, or leave out --acls',
   );
 }
 

@@ -58,7 +58,7 @@ export const mirrorPromoteCommand: Command = {
     {
       name: 'force',
       description:
-        'Promote whatever has been copied, and say what may be missing. Needs no source.',
+        'Promote whatever has been copied. Lists what may be missing, and then exits with 6. Needs no source.',
     },
   ),
   examples: [
@@ -266,18 +266,20 @@ async function runPromotion(
 
 function printPromotion(
   context: CommandContext,
-  { topics, groups, blockers, warnings }: Promotion,
+  { topics, groups, blockers, omissions, warnings }: Promotion,
 ): number {
   if (groups?.length === 0 && topics.length > 0) printAll(context, 'Warning', [noGroupsWarning]);
   else if (groups?.length) printAll(context, 'Groups', [groups.join(', ')]);
   printAll(context, 'Problem', blockers);
+  printAll(context, 'Left out', omissions, Infinity);
   printAll(context, 'Warning', warnings, Infinity);
   const done =
     topics.length === 0
       ? 'Every matching topic was already promoted.'
-      : `Promoted ${plural(topics.length, 'topic')}. Start the applications on this cluster.`;
+      : `Promoted ${plural(topics.length, 'topic')}${omissions.length === 0 ? '' : ', but without what is listed as left out'}. Start the applications on this cluster.`;
   context.output.result(blockers.length === 0 ? done : 'Nothing was promoted.', {
     promoted: topics,
   });
-  return blockers.length === 0 ? exitCodes.ok : exitCodes.failed;
+  if (blockers.length > 0) return exitCodes.failed;
+  return omissions.length === 0 ? exitCodes.ok : exitCodes.incomplete;
 }

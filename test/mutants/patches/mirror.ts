@@ -1,6 +1,8 @@
 /** Mutants of the mirror and its promotion. */
 import type { Mutant } from '../patch.ts';
 
+const aclCopy = 'broker/tools/mirror/acl-copy.ts';
+const acls = 'broker/tools/mirror/core/acls.ts';
 const batches = 'broker/tools/mirror/core/committed-batches.ts';
 const progress = 'broker/tools/mirror/core/progress.ts';
 const topics = 'broker/tools/mirror/core/topics.ts';
@@ -99,9 +101,7 @@ export const mirrorMutants: readonly Mutant[] = [
     name: 'mirror/force-newest-offsets',
     rule: 'S94',
     breaks: 'A forced promotion takes offsets whose outputs are missing.',
-    patches: [
-      { file: promotion, find: 'last !== undefined && isComplete', replace: 'last !== undefined' },
-    ],
+    patches: [{ file: promotion, find: 'isComplete ? await', replace: 'true ? await' }],
   },
   {
     name: 'mirror/rewind-moved-group',
@@ -132,5 +132,89 @@ export const mirrorMutants: readonly Mutant[] = [
     rule: 'S95',
     breaks: 'A topic is promoted while a group reads its source.',
     patches: [{ file: progress, find: 'now.activeGroups.includes(state.group)', replace: 'false' }],
+  },
+  {
+    name: 'mirror/select-only-existing-denials',
+    rule: 'S96',
+    breaks: 'A prefix or wildcard is copied without the denials that limit it.',
+    patches: [
+      {
+        file: acls,
+        find: 'limitsAllowance(acl) && !appliesToAny(acl, promoted)',
+        replace: 'false',
+      },
+    ],
+  },
+  {
+    name: 'mirror/allow-before-forbidding',
+    rule: 'S96',
+    breaks: 'Allowances are copied before denials.',
+    patches: [
+      { file: acls, find: '[...forbidding, ...allowing]', replace: '[...allowing, ...forbidding]' },
+    ],
+  },
+  {
+    name: 'mirror/ignore-uncopied-denial',
+    rule: 'S96',
+    breaks: 'Allowances are copied although a denial cannot be.',
+    patches: [
+      { file: acls, find: 'refusals.length > 0 ? forbidding', replace: 'false ? forbidding' },
+    ],
+  },
+  {
+    name: 'mirror/lift-needed-denial',
+    rule: 'S96',
+    breaks: 'A denial is lifted although it limits an allowance that only this cluster has.',
+    patches: [{ file: acls, find: 'own.some((acl) => overlap(acl, denial))', replace: 'false' }],
+  },
+  {
+    name: 'mirror/records-before-denials',
+    rule: 'S96',
+    breaks: 'Records do not wait for the ACLs.',
+    patches: [{ file: copy, find: 'await acls?.pass();', replace: '' }],
+  },
+  {
+    name: 'mirror/records-overtake-denials',
+    rule: 'S96',
+    breaks: 'Records are appended before every broker has the ACLs.',
+    patches: [{ file: aclCopy, find: 'await clusters.awaitBrokers();', replace: '' }],
+  },
+  {
+    name: 'mirror/forget-copied-acls',
+    rule: 'S96',
+    breaks: 'An allowance that the source has revoked stays.',
+    patches: [
+      { file: acls, find: 'isHere(acl) ? [acl] : [acl, receiptOf(acl)]', replace: '[acl]' },
+    ],
+  },
+  {
+    name: 'mirror/revoke-promoted-rights',
+    rule: 'S96',
+    breaks: 'A mirror of other topics revokes the rights on a promoted one.',
+    patches: [{ file: promotion, find: 'await adoptAcls(clusters, topics);', replace: '' }],
+  },
+  {
+    name: 'mirror/promote-old-acls',
+    rule: 'S97',
+    breaks: 'A promotion does not copy the last ACLs.',
+    patches: [{ file: promotion, find: 'readMark(local).copiesAcls', replace: 'false' }],
+  },
+  {
+    name: 'mirror/promote-over-overrides',
+    rule: 'S97',
+    breaks: 'A promotion undoes the settings that the operator has replaced.',
+    patches: [{ file: topics, find: 'choices.includes(name)', replace: 'false' }],
+  },
+  {
+    name: 'mirror/promote-refused-settings',
+    rule: 'S97',
+    breaks: 'A topic is promoted although its settings cannot be copied.',
+    patches: [{ file: promotion, find: '...refusedSettings, ', replace: '' }],
+  },
+  {
+    name: 'mirror/keep-deleted-group',
+    rule: 'S97',
+    breaks: 'A group that the source has deleted keeps its offsets.',
+    patches: [{ file: progress, find: '!kept.has(partitionName(entry))', replace: 'false' }],
   },
 ];

@@ -1,6 +1,6 @@
 /** Two simulated clusters on one clock, and mirrors between them. */
 import { ok } from 'node:assert/strict';
-import { Clusters } from '../../../broker/tools/mirror/clusters.ts';
+import { Clusters, type ClustersOptions } from '../../../broker/tools/mirror/clusters.ts';
 import { Mirror, type MirrorOptions } from '../../../broker/tools/mirror/mirror.ts';
 import { inspect, partitionsOf } from '../../../broker/tools/mirror/promotion.ts';
 import type { Client } from '../../../client/client.ts';
@@ -25,7 +25,11 @@ export class Side {
   static async start(world: World, roles: ClusterSwarm['roles']): Promise<Side> {
     const settings = { 'retention-check-ms': '300', 'cleaner-check-ms': '300' };
     const coordinators = { partitions: 1, segmentBytes: 1_048_576 };
-    const { cluster } = createCluster(roles, { heartbeatMs: 250, settings, coordinators }, world);
+    const { cluster } = createCluster(
+      roles,
+      { heartbeatMs: 250, settings, coordinators, usesAcls: true },
+      world,
+    );
     for (const node of cluster.nodes) node.start();
     return new Side(cluster, await connectWhenUp(cluster, 'application'));
   }
@@ -96,7 +100,7 @@ export class MirrorScene {
     this.world = world;
     this.source = source;
     this.target = target;
-    this.clusters = this.#connect(new AbortController().signal);
+    this.clusters = this.select({});
   }
 
   static play(
@@ -117,7 +121,7 @@ export class MirrorScene {
   /** Takes no lock, so that several can copy at once. */
   startMirror(options: Partial<MirrorOptions> = {}): RunningMirror {
     const killed = new AbortController();
-    const clusters = this.#connect(killed.signal);
+    const clusters = this.select({ signal: killed.signal });
     const mirror = new Mirror(clusters, {
       intervalMs: 500,
       bytesPerSecond: Infinity,
@@ -205,16 +209,18 @@ export class MirrorScene {
       ok(this.world.time.now() < deadlineMs, `never: ${what}`);
   }
 
-  #connect(signal: AbortSignal): Clusters {
+  /** Connects as another command would, by default for every topic and group. */
+  select(options: Partial<ClustersOptions>): Clusters {
     const host = `mirror-${++this.#hosts}`;
     const [source, local] = [this.source.connectKafka(host), this.target.connectKafka(host)];
     return new Clusters({
       source,
       local,
       client: this.target.client,
-      signal,
+      signal: new AbortController().signal,
       selectsTopic: () => true,
       selectsGroup: () => true,
+      ...options,
     });
   }
 }

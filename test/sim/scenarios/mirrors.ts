@@ -196,8 +196,8 @@ export function expectForcedPromotionSkipsNothing(): Promise<void> {
     await source.send('invoices', 'for b');
     await source.commit('billing', 'orders', 2n);
     await world.sleep(3_000);
-    const { warnings } = await forcePromotion(scene.clusters, true);
-    match(warnings.join(), /invoices\/0 lacks offsets 1 to 1/);
+    const { omissions } = await forcePromotion(scene.clusters, true);
+    match(omissions.join(), /invoices\/0 lacks offsets 1 to 1/);
     deepStrictEqual(await target.committed('billing'), [1]);
   });
 }

@@ -113,6 +113,16 @@ export function planCommits(
   });
 }
 
+/**
+ * Selects the offsets here that the source has deleted, alone or with their group. A group whose consumers
+ * have come here keeps all of its own.
+ */
+export function planRemovals(source: GroupState | undefined, mirror: GroupState): GroupOffset[] {
+  if (mirror.hasHadMembers) return [];
+  const kept = new Set(source?.offsets.map(partitionName));
+  return mirror.offsets.filter((entry) => !kept.has(partitionName(entry)));
+}
+
 /** Lists what stands in the way of a promotion, given two samples that were taken some time apart (S95). */
 export function findBlockers(before: Sample, now: Sample): string[] {
   const earlierEnds = new Map(

@@ -1,6 +1,5 @@
-/** Pairs the topics of the two clusters, and decides which settings and ACLs carry over. */
+/** Pairs the topics of the two clusters, and decides which settings carry over. */
 
-import { type Acl, matchesFilter } from '../../../../proto/model/acls.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
 import {
   formatSettingError,
@@ -21,7 +20,7 @@ import { topicState } from '../../../../proto/model/topic-state.ts';
 
 export interface SourceTopic {
   readonly name: string;
-  /** Its value for `mirrored.from`. */
+  /** The IDs of its cluster and of itself, as `CLUSTER_ID/TOPIC_ID`. */
   readonly origin: string;
   readonly topicId: string;
   readonly partitions: number;
@@ -46,6 +45,33 @@ export type TopicPair =
   | MirroredTopic
   | { readonly state: 'new'; readonly name: string; readonly source: SourceTopic }
   | { readonly state: 'stopped'; readonly name: string; readonly problem: string };
+
+/** The operator's choices that a promotion must honour too. */
+export interface CopyChoices {
+  readonly overrides: ReadonlyMap<string, string>;
+  readonly copiesAcls: boolean;
+}
+
+/** What a mirror records in `mirrored.from`. */
+export interface Mark extends CopyChoices {
+  readonly origin: string;
+  /** The ID of the source cluster. */
+  readonly sourceId: string;
+}
+
+/** Names the overridden settings. Their values are the topic's. */
+export function formatMark(origin: string, { overrides, copiesAcls }: CopyChoices): string {
+  const choices = [...(copiesAcls ? ['acls'] : []), ...[...overrides.keys()].sort()];
+  return choices.length === 0 ? origin : `${origin}@${choices.join()}`;
+}
+
+export function readMark({ config }: LocalTopic): Mark {
+  const text = readTopicSetting(config, 'mirrored.from');
+  const [, origin = '', sourceId = '', list = ''] = /^((.*)\/[\w-]+)(?:@(.*))?$/.exec(text) ?? [];
+  const choices = list.split(',');
+  const overrides = new Map([...config].filter(([name]) => choices.includes(name)));
+  return { origin, sourceId, overrides, copiesAcls: choices.includes('acls') };
+}
 
 export function isMirror({ config }: LocalTopic): boolean {
   return topicState(readTopicSetting(config, 'guard.lock')).kind === 'mirroring';
@@ -73,7 +99,7 @@ export function pairTopics(
 function pair(source: SourceTopic, local: LocalTopic | undefined): TopicPair {
   const { name, origin } = source;
   if (local === undefined) return { state: 'new', name, source };
-  const known = readTopicSetting(local.config, 'mirrored.from').replace(/@0$/, '');
+  const known = readMark(local).origin;
   const here = topicState(readTopicSetting(local.config, 'guard.lock'));
   if (here.kind === 'restoring') return stopped(name, 'it is being restored here');
   if (known !== origin)
@@ -168,25 +194,4 @@ export function planSettings(
       changes.set(name, value);
   }
   return { changes, omitted, refused };
-}
-
-/**
- * Selects the ACLs of these topics, and those of groups and transactional IDs for the same principals.
- * Rights on the cluster stay behind, because they would make the source's operators this cluster's.
- */
-export function selectAcls(acls: readonly Acl[], topics: readonly string[]): Acl[] {
-  const onTopics = acls.filter(
-    (acl) =>
-      acl.resourceType === 'topic' && topics.some((appliesTo) => matchesFilter(acl, { appliesTo })),
-  );
-  const principals = new Set(onTopics.map(({ principal }) => principal));
-  const isConcerned = ({ principal }: Acl): boolean =>
-    principals.has(principal) ||
-    principals.has('User:*') ||
-    (principal === 'User:*' && principals.size > 0);
-  const others = acls.filter(
-    (acl) =>
-      (acl.resourceType === 'group' || acl.resourceType === 'transactional-id') && isConcerned(acl),
-  );
-  return [...onTopics, ...others];
 }

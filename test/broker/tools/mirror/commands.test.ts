@@ -73,6 +73,15 @@ it('refuses a wrong password without printing it, and a source that is this clus
   expect(itself.output).toContain('this very cluster');
 });
 
+it('refuses to copy ACLs to a cluster that would not enforce them', async () => {
+  await using open = await startCluster({ nodes: 1 });
+  const line = `mirror run ${from()} --topics shop --acls -b ${open.brokers.join()}`;
+  expect(await runHighwater(line, { KAFKA_PASSWORD: sourcePassword })).toEqual({
+    code: 1,
+    output: expect.stringContaining('does not enforce ACLs') as unknown,
+  });
+});
+
 it('signs in to a source with PLAIN over TLS, if it can verify the certificate', async () => {
   const pem = (name: string) => packagePath(`test/proto/rpc/grpc/certificates/${name}.pem`);
   const settings = {
@@ -108,6 +117,9 @@ it('copies records, offsets and ACLs with only the documented rights, and ends o
   const line = `mirror run ${from()} --topics shop --acls --rate 1MB --interval 100ms --metrics-listen 127.0.0.1:${port}`;
   const ended = runCommandLine(line.split(' '), commands, host);
   const metrics = async () => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
+  await expect.poll(() => log, patiently).toContain('may hide denials');
+  expect(await target.root.admin.acls.list({ principal: 'User:app' })).toEqual([]);
+  await source.root.admin.acls.alter({ add: [acl('alter cluster', { principal: 'User:mirror' })] });
   await expect
     .poll(metrics, patiently)
     .toMatch(/problems 0.*lag_records\{topic="shop",partition="0"\} 0.*age_seconds \d/s);
@@ -129,6 +141,12 @@ it('copies records, offsets and ACLs with only the documented rights, and ends o
   });
   await expect.poll(rights, patiently).toEqual([]);
 
+  await target.root.groups.reset('hidden', { topic: 'shop', to: { offset: 1n } });
+  expect(await run('promote FROM --topics shop --settle 0s'), 'hidden is not deleted').toEqual({
+    code: 1,
+    output: expect.stringMatching(/"hidden" cannot be copied.*AUTHORIZATION_FAILED/) as unknown,
+  });
+  await target.root.groups.delete('hidden');
   expect(await run('promote FROM --topics shop --settle 0s')).toMatchObject({ code: 0 });
   expect(await ended).toBe(0);
   expect((await target.root.groups.describe('billing')).partitions[0]?.committedOffset).toBe(1n);
@@ -143,8 +161,10 @@ it('promotes without a source only by force, and says what may be missing', asyn
     code: 3,
     output: expect.stringContaining('add --force') as unknown,
   });
-  expect((await run(`${line} --force`)).output).toMatch(
-    /orphan\/0 lacks any records .* from offset 0 on.*Promoted 1 topic/s,
+  const { code, output } = await run(`${line} --force`);
+  expect(output).toMatch(
+    /Left out: orphan\/0 lacks any records .* from offset 0 on.*Promoted 1 topic/s,
   );
+  expect(code).toBe(6);
   expect((await target.root.producer().send({ topic: 'orphan', value: '' })).offset).toBe(0n);
 });
