@@ -23,21 +23,31 @@ const singleNodeSettings = [
 
 const clusterId = 'bWlncmF0aW9uLXNvdXJjZQ';
 
+interface Access {
+  /** Besides the plaintext one, such as `SECURE://127.0.0.1:9093`. */
+  readonly listeners?: readonly string[];
+  /** The password of each user, for SCRAM-SHA-512. */
+  readonly users?: Readonly<Record<string, string>>;
+}
+
 /** Starts a single Apache Kafka node with its files in `directory`. It may not be listening yet. */
 export async function startKafka(
   context: TestContext,
   java: Java,
   directory: string,
   extraSettings: readonly string[] = [],
+  { listeners = [], users = {} }: Access = {},
 ): Promise<AsyncDisposable & { address: string; quorum: string }> {
   const [port, controllerPort] = await freePorts(2);
   const [address, quorum] = [`127.0.0.1:${port}`, `1@127.0.0.1:${controllerPort}`];
-  const file = await format(java, directory, 1, [
+  const usual = [`PLAINTEXT://${address}`, `CONTROLLER://127.0.0.1:${controllerPort}`];
+  const settings = [
     'process.roles=broker,controller',
-    `listeners=PLAINTEXT://${address},CONTROLLER://127.0.0.1:${controllerPort}`,
+    `listeners=${[...usual, ...listeners].join()}`,
     `controller.quorum.voters=${quorum}`,
     ...extraSettings,
-  ]);
+  ];
+  const file = await format(java, directory, 1, settings, users);
   return { ...java.start(context, 'kafka.Kafka', file), address, quorum };
 }
 
@@ -65,6 +75,7 @@ async function format(
   directory: string,
   node: number,
   own: readonly string[],
+  users: Access['users'] = {},
 ): Promise<string> {
   const settings = [
     `node.id=${node}`,
@@ -75,6 +86,18 @@ async function format(
   ];
   const file = join(directory, `server-${node}.properties`);
   await writeFile(file, settings.join('\n'));
-  await java.run('kafka.tools.StorageTool', 'format', '--cluster-id', clusterId, '--config', file);
+  const scram = Object.entries(users).flatMap(([name, password]) => [
+    '--add-scram',
+    `SCRAM-SHA-512=[name=${name},password=${password}]`,
+  ]);
+  await java.run(
+    'kafka.tools.StorageTool',
+    'format',
+    '--cluster-id',
+    clusterId,
+    '--config',
+    file,
+    ...scram,
+  );
   return file;
 }

@@ -1,5 +1,4 @@
 /** Follows the migration guide from a loaded Apache Kafka, while leaders on both sides and the mirror are killed. */
-import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePorts } from '../../../broker/testing/free-ports.ts';
@@ -9,8 +8,8 @@ import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { runHighwater } from '../../support/backup-commands.ts';
 import { addKafkaBroker, startKafka } from '../apache-kafka.ts';
 import { Java, skipWithout } from '../toolchains.ts';
+import { patiently, startMirror } from './support.ts';
 
-const patiently = { timeout: 180_000, interval: 500 };
 /** Both brokers have the coordinators' topics, and the retention is only a default of the brokers. */
 const kafkaSettings = [
   'offsets.topic.replication.factor=2',
@@ -40,28 +39,6 @@ function startJavaClient(java: Java): (command: string) => Promise<string[]> {
       lines.push(value);
     }
   };
-}
-
-function startMirror(
-  line: string,
-  brokers: string,
-): { readonly child: ChildProcess; output: string } {
-  const args = [
-    packagePath('dist/broker/tools/cli/highwater.cjs'),
-    'mirror',
-    'run',
-    '-b',
-    brokers,
-    ...line.split(' '),
-  ];
-  const child = spawn(process.execPath, args);
-  const mirror = { child, output: '' };
-  for (const stream of [child.stdout, child.stderr])
-    stream.on('data', (chunk: Buffer) => {
-      mirror.output += chunk.toString();
-    });
-  onTestFinished(() => void child.kill('SIGKILL'));
-  return mirror;
 }
 
 async function setUp(context: Parameters<typeof startKafka>[0]) {
