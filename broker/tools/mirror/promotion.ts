@@ -107,17 +107,18 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
   if (before.topics.length > 0) await sleep(clusters.clock, settleMs, clusters.signal);
   const settled = await sample(clusters);
   const { topics } = settled;
+  // The warnings say what the attempt has changed, which the next one will not find again.
   const giveUp = async (
-    blockers: readonly string[],
+    { blockers, warnings }: Findings,
     frozen: readonly MirroredTopic[],
   ): Promise<Promotion> => {
     await setPhase(clusters, frozen, 'copying');
-    return { topics: [], blockers, omissions: [], warnings: [] };
+    return { topics: [], blockers, omissions: [], warnings };
   };
   const blockers = findBlockers(before, settled);
   if (blockers.length > 0)
     return giveUp(
-      blockers,
+      merge({ blockers }),
       topics.filter(({ state }) => state === 'promoting'),
     );
   const found = await attempt(async () => {
@@ -125,7 +126,7 @@ export async function promote(clusters: Clusters, settleMs: number): Promise<Pro
     const copied = [await reconcile(clusters, settled), await copyLastOffsets(clusters, settled)];
     return merge(...copied, { blockers: findBlockers(settled, await sample(clusters)) });
   });
-  if (found.blockers.length > 0) return giveUp(found.blockers, topics);
+  if (found.blockers.length > 0) return giveUp(found, topics);
   await open(
     clusters,
     topics.map(({ local }) => local),

@@ -243,9 +243,11 @@ async function migrate(scene: Scene): Promise<void> {
 
   const interns = deny('read topic shop.*', 'Group:interns');
   await source.add(interns, allow('read topic pay*', 'Group:auditors'));
-  expect(await promote('shop.*')).toEqual(exit(1, /Problem: .*Group:interns/));
+  expect(await promote('shop.*')).toEqual(
+    exit(1, /Problem: .*Group:interns.*"retired" has lost the offsets/s),
+  );
   await source.remove(interns);
-  expect(await promote('shop.*')).toEqual(exit(0, /"retired" has lost the offsets/));
+  expect(await promote('shop.*')).toEqual(exit(0, /Promoted 7 topics/));
   expect(await promote('pay.*')).toEqual(exit(6, /Left out: .*Group:auditors/));
   expect(await groups()).toEqual(['billing', 'payroll']);
   expect((await root.admin.describeTopic('shop.orders')).config['retention.ms']).toBe(123_456_789);
