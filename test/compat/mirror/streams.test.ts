@@ -24,6 +24,7 @@ const kafkaSettings = ['log.retention.check.interval.ms=1000', 'log.initial.task
 async function setUp(context: TestContext) {
   skipWithout(context, 'java', 'javac', 'mvn');
   const java = await Java.install();
+  const streams = await Java.install(packagePath('docs/examples/kafka/streams/pom.xml'));
   const cluster = await ProcessCluster.start({ nodes: 1 });
   onTestFinished(() => cluster.stop());
   const node = await startKafka(context, java, cluster.directory, kafkaSettings);
@@ -38,7 +39,7 @@ async function setUp(context: TestContext) {
   /** Returns a function that stops the application. Each instance starts without local state. */
   const startApplication = (brokers: string, machine: string) => {
     const source = packagePath('test/compat/mirror/WordCount.java');
-    const child = java.spawn(source, brokers, join(cluster.directory, machine));
+    const child = streams.spawn(source, brokers, join(cluster.directory, machine));
     const closed = once(child, 'close');
     let log = '';
     child.stderr.on('data', (chunk: Buffer) => {
