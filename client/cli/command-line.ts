@@ -239,7 +239,7 @@ function overviewHelp(commands: readonly CommandSummary[]): string {
     'HIGHWATER_USER and HIGHWATER_PASSWORD sign in with a password.',
     '',
     'Exit codes: 0 success, 1 failure, 2 usage error, 3 cluster unreachable, 4 check failed,',
-    '5 partitions unavailable, 130 interrupted.',
+    '5 partitions unavailable, 6 restored or promoted with something missing, 130 interrupted.',
     '',
   ].join('\n');
 }

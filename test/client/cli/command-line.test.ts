@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { commands } from '../../../broker/tools/cli/commands.ts';
 import { parseArguments } from '../../../client/cli/arguments.ts';
+import { exitCodes } from '../../../client/cli/command.ts';
 import { commandHelp, loadCommand, runCommandLine } from '../../../client/cli/command-line.ts';
 
 // Loaded outside the tests, because importing most of the product could exceed their timeout.
@@ -56,6 +57,12 @@ describe('every CLI command', () => {
 });
 
 describe('runCommandLine', () => {
+  it('explains every shared exit code in its help', async () => {
+    const { out } = await runWithEnv({}, '--help');
+    const listed = out.slice(out.indexOf('Exit codes:')).match(/\d+/g);
+    expect(listed?.map(Number)).toEqual(Object.values(exitCodes));
+  });
+
   it('exits with 2 and prints nothing to stdout on a usage error', async () => {
     const mistakes = [
       ['topic', 'create'],
