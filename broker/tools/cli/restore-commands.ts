@@ -251,7 +251,7 @@ function printPlan(context: CommandContext, { source, plans }: Restore): void {
   for (const { description, isOmission } of source.gaps)
     if (!isOmission) printWarning(context, `the restore lacks ${description}`);
   const { completeAtMs } = source.point.root;
-  if (completeAtMs !== undefined)
+  if (completeAtMs !== undefined && !context.has('as'))
     printWarning(
       context,
       context.has('newest-progress')

@@ -270,6 +270,32 @@ it('a takeover from a running cluster is refused, and leaves it healthy', {
     expect(await production.run(line)).toMatchObject({ code: 0 });
 });
 
+it('a restore of a partial point warns that groups go back, unless --as leaves them out', {
+  tags: 'slow',
+}, async () => {
+  const bucket = join(root, 'partial');
+  await using production = await open(bucket, { 'backup-interval-ms': '200' });
+  const { hw, run } = production;
+  await hw.admin.createTopic({ name: 'orders', partitions: 1, config: remote });
+  await hw.producer().send({ topic: 'orders', value: 'kept' });
+  await run('backup now');
+  await using target = await open(join(root, 'partial-target'));
+  await hw.producer().transaction(async (tx) => {
+    await tx.send({ topic: 'orders', value: 'open' });
+    await hw.producer().send({ topic: 'orders', value: 'held back' });
+    await until(
+      () => hw.admin.backups.list(),
+      (points) => points.some(({ gapCount = 0 }) => gapCount > 0),
+      'a point is partial',
+    );
+    const restore = `topic restore orders --from file://${bucket} --dry-run`;
+    expect((await target.run(restore)).output).toContain('go back to the last complete one');
+    const { output } = await target.run(`${restore} --as copy`);
+    expect(output).toContain('the restore lacks some or all of what was written to orders/0');
+    expect(output).not.toContain('go back');
+  });
+});
+
 describe('in a cluster that is in use', () => {
   let bucket: string;
   let cluster: Awaited<ReturnType<typeof open>>;
