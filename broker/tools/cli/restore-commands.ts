@@ -246,7 +246,7 @@ function printPlan(context: CommandContext, { source, plans }: Restore): void {
     plans
       .filter(({ action, source }) => action === 'create' && !hasBackup(source))
       .map(({ source }) => source.name),
-    ', so those topics are restored empty',
+    ', so the restore has none of them',
   );
   for (const { description, isOmission } of source.gaps)
     if (!isOmission) printWarning(context, `the restore lacks ${description}`);

@@ -191,7 +191,7 @@ export async function requireAllAclsVisible(client: KafkaClient): Promise<void> 
   if ((cluster.clusterAuthorizedOperations & (1 << operationCodes.alter)) !== 0) return;
   throw new HighwaterError(
     'PERMISSION_DENIED',
-    'the source is a Highwater cluster, which may hide denials from the user in --from-user; grant it alter on that cluster',
+    'the source is a Highwater cluster, which may hide denials from the user in --from-user; on the source, run "highwater acl grant USER alter --cluster"',
   );
 }
 

@@ -96,7 +96,7 @@ async function findMirrors(
   if (pairs.length > 0) return pairs;
   throw new HighwaterError(
     'UNKNOWN_TOPIC',
-    'no matching topic is a mirror of this source; start one with "highwater mirror run"',
+    'no matching topic is a mirror of this source; start one with "highwater mirror run", or look for problems in its output if it is running',
   );
 }
 
@@ -168,7 +168,7 @@ async function describeGroups(clusters: Clusters, topics: readonly TopicPair[]):
   const summary = `${theirs.length - missing.length} of ${theirs.length} have offsets here`;
   return missing.length === 0
     ? summary
-    : `${summary}. The others, such as "${missing[0]}", get theirs once every partition has caught up`;
+    : `${summary}. The others, such as "${missing[0]}", get theirs a few seconds after every partition has caught up`;
 }
 
 function describeState({ source, mirror, stop }: PartitionState): string {
