@@ -58,7 +58,7 @@ export interface RestoreSource {
   readonly topics: readonly SourceTopic[];
   /** Objects that should exist, but are missing or unreadable. */
   readonly damage: readonly string[];
-  /** What a partial point lacks of these topics and this progress. */
+  /** What the point never had of these topics and this progress. */
   readonly gaps: readonly SourceGap[];
 }
 
@@ -238,7 +238,7 @@ function describeGaps(
 ): SourceGap[] {
   const byName = new Map(topics.map((topic) => [topic.name, topic]));
   const since = new Date(completeAtMs).toISOString();
-  return gaps.flatMap(({ topic, partition, reason }) => {
+  const named = gaps.flatMap(({ topic, partition, reason }) => {
     const logs = byName.get(topic)?.logs;
     if (logs === undefined && !(usesNewestProgress && isSystemTopic(topic))) return [];
     const isEmpty = logs !== undefined && logs.length <= partition;
@@ -248,6 +248,24 @@ function describeGaps(
     const description = `${subject}, which the point could not store: ${reason}`;
     return { description, isOmission: isEmpty || usesNewestProgress };
   });
+  return [...named, ...topics.flatMap((topic) => describeUnnamedGap(topic, gaps))];
+}
+
+/**
+ * A point can lack a partition that did not fail. A partial one has no progress that is newer than the
+ * last complete one, and nothing of a topic after the first partition that it lacks. Version 0.1.0 did
+ * not back up the positions of schedules.
+ */
+function describeUnnamedGap(topic: SourceTopic, gaps: PointRoot['gaps']): SourceGap[] {
+  const { name, partitions, logs } = topic;
+  if (logs.length >= partitions || !hasBackup(topic)) return [];
+  const named = new Set(gaps.flatMap((gap) => (gap.topic === name ? gap.partition : [])));
+  const lacking = Array.from({ length: partitions }, (_, partition) => partition)
+    .filter((partition) => partition >= logs.length && !named.has(partition))
+    .map((partition) => `${name}/${partition}`);
+  if (lacking.length === 0) return [];
+  const description = `the records of ${lacking.join(', ')}, which no complete point had stored yet`;
+  return [{ description, isOmission: true }];
 }
 
 async function readProgress(bucket: BackupBucket, shards: readonly ShardCopy[], damage: string[]) {

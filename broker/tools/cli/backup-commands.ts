@@ -205,7 +205,7 @@ async function runVerify(context: CommandContext): Promise<number> {
     topics.filter((topic) => !hasBackup(topic)).map(({ name }) => name),
   );
   for (const gap of source?.gaps ?? [])
-    printWarning(context, `this partial point lacks ${gap.description}`);
+    printWarning(context, `this point lacks ${gap.description}`);
   for (const problem of problems) output.result(`Problem: ${problem}`, { problem });
   output.print(
     `Checked ${plural(rows.length, 'partition')} and found ${plural(problems.length, 'problem')}.`,

@@ -153,6 +153,14 @@ export const backupMutants: readonly Mutant[] = [
     patches: [{ file: restore, find: '+ this.omissions.length', replace: '' }],
   },
   {
+    name: 'backup/hide-missing-positions',
+    rule: 'S91',
+    breaks: 'A restore reports success although it has none of the positions of schedules.',
+    patches: [
+      { file: 'broker/backup/restore-source.ts', find: 'lacking.length === 0', replace: 'true' },
+    ],
+  },
+  {
     name: 'backup/ignore-divergence',
     rule: 'S86',
     breaks: 'A restored offset stays beyond the end of its leader epoch.',

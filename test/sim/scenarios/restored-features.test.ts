@@ -8,6 +8,7 @@ import { BackupScene, compacted, shortRetention, tiered } from './backups.ts';
 import {
   expectDeadJobsListed,
   expectLongTransactionsComplete,
+  expectNewPositionsReported,
   expectNoTickSkipped,
   expectPartialPointSkipsNothing,
   expectProgressPrecedesEnds,
@@ -71,6 +72,7 @@ describe('a partial point', () => {
     'names its gap, and advances a group only on request (%s)',
     expectPartialPointSkipsNothing,
   );
+  it('reports a state topic that is newer than its progress', expectNewPositionsReported);
   it('is made whatever one tenant does', expectTenantStopsNoBackup);
   it(
     'is followed by a complete one, although transactions overlap',

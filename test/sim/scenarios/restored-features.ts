@@ -1,7 +1,7 @@
 /** Scripted disasters in which a backup meets schedules, queues and other tenants. Each throws if its rule is broken. */
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import type { Job } from '../../../client/queue/job.ts';
-import { readTicks, verify } from '../backup/disaster.ts';
+import { prepareRestore, readTicks, verify } from '../backup/disaster.ts';
 import { BackupScene, compacted, shortRetention, tiered } from './backups.ts';
 
 /** Leaves a transaction open until the returned function commits it. */
@@ -169,6 +169,22 @@ export function expectPartialPointSkipsNothing(usesNewestProgress: boolean): Pro
       [await scene.read('orders'), await scene.read('invoices'), await scene.read('later')],
       [['a', 'b'], ['for a'], ['saved']],
     );
+  }, shortRetention);
+}
+
+/** The first schedule starts while points are partial. They have its jobs, but may not have its position. */
+export function expectNewPositionsReported(): Promise<void> {
+  return BackupScene.play(async (scene) => {
+    await scene.create({ jobs: tiered, busy: tiered });
+    await scene.admin.backups.create();
+    await openTransaction(scene, 'busy');
+    await awaitPartialPoints(scene, 1);
+    await scene.client.schedule('billing', { cron: '* * * * * *', topic: 'jobs', value: 'tick' });
+    await awaitPartialPoints(scene, 2);
+    await scene.replaceCluster();
+    const restore = await prepareRestore(scene.cluster, scene.client, { isForced: true });
+    match(restore.omissions.join(), /the records of highwater.schedules\/0/);
+    equal(await restore.run(), 1);
   }, shortRetention);
 }
 
