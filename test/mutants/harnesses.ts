@@ -503,6 +503,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectNoTickSkipped('highwater.schedules', 1_800),
     (module) => module.expectNoTickSkipped('billing.state', 10_000),
     (module) => module.expectPartialPointSkipsNothing(true),
+    (module) => module.expectNewPositionsReported(),
   ]),
   {
     name: 'backup-simulator',
@@ -533,6 +534,8 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectPromotionReconciles(),
     (module) => module.expectDeletedOffsetsRemoved(false),
     (module) => module.expectRefusedSettingBlocks(),
+    (module) => module.expectDeletedTopicStaysDenied(),
+    (module) => module.expectPromotedTopicStaysDenied(),
   ]),
   scenarioHarness<typeof Descriptors>('descriptors', 'test/sim/scenarios/descriptors.ts', [
     (module) => module.expectWideWritesSurvive('os'),

@@ -15,7 +15,7 @@ import {
   selectAcls,
 } from './core/acls.ts';
 import { isMirror, type LocalTopic, readMark } from './core/topics.ts';
-import { readAcls, requireAllAclsVisible } from './kafka-admin.ts';
+import { readAcls, readTopics, requireAllAclsVisible } from './kafka-admin.ts';
 
 const changesPerRequest = 250;
 /** Between two reads of the source's ACLs, however many partitions wait for one. */
@@ -78,13 +78,21 @@ export async function copyAcls(
   // This cluster comes first, or a denial that another process has just copied would look lifted.
   const acls = await client.admin.acls.list({}, { signal });
   const source = await readAcls(clusters.source);
-  const promoted = (await clusters.allLocalTopics())
+  const locals = await clusters.allLocalTopics();
+  // The source's topics come last, because a deleted topic loses its denials afterwards.
+  const origins = new Set((await readTopics(clusters.source)).topics.map(({ origin }) => origin));
+  const isOrphan = (topic: LocalTopic): boolean => {
+    const mark = readMark(topic);
+    return isMirror(topic) && mark.sourceId === sourceId && !origins.has(mark.origin);
+  };
+  const promoted = locals
     .filter((topic) => topic.config.has('mirrored.from') && !isMirror(topic))
     .map(({ name }) => name);
   const plan = planAcls(source, {
     acls,
     mirrors: names.filter((name) => !promoted.includes(name)),
     promoted,
+    orphans: locals.filter(isOrphan).map(({ name }) => name),
     receiptOf: (acl) => receiptOf(sourceId, acl),
   });
   await apply(clusters, plan.changes);

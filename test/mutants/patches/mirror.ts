@@ -168,6 +168,20 @@ export const mirrorMutants: readonly Mutant[] = [
     patches: [{ file: acls, find: 'own.some((acl) => overlap(acl, denial))', replace: 'false' }],
   },
   {
+    name: 'mirror/open-deleted-topic',
+    rule: 'S96',
+    breaks: 'The mirror of a topic that the source has deleted loses its denials.',
+    patches: [{ file: acls, find: 'appliesToAny(denial, local.orphans)', replace: 'false' }],
+  },
+  {
+    name: 'mirror/open-promoted-topic',
+    rule: 'S96',
+    breaks: 'An allowance is copied without its denial on a promoted topic.',
+    patches: [
+      { file: acls, find: 'leftBehind.some((acl) => overlap(allowance, acl))', replace: 'false' },
+    ],
+  },
+  {
     name: 'mirror/records-before-denials',
     rule: 'S96',
     breaks: 'Records do not wait for the ACLs.',

@@ -1,12 +1,14 @@
 import { describe, it } from 'vitest';
 import {
   expectDeletedOffsetsRemoved,
+  expectDeletedTopicStaysDenied,
   expectDenialBeforeRecords,
   expectDenialOnEveryBroker,
   expectNeededDenialKept,
   expectNewTopicDenied,
   expectNoPlanAllowsTooMuch,
   expectPromotedRightsKept,
+  expectPromotedTopicStaysDenied,
   expectPromotionReconciles,
   expectRefusedSettingBlocks,
   expectRevocationAfterCrash,
@@ -21,6 +23,8 @@ describe('a mirror with ACLs', () => {
   it('holds records back until a distant broker has the denial', slow, expectDenialOnEveryBroker);
   it('revokes what an earlier process copied, and nothing else', slow, expectRevocationAfterCrash);
   it('leaves the rights on a promoted topic alone', slow, expectPromotedRightsKept);
+  it('opens no topic that the source has deleted', slow, expectDeletedTopicStaysDenied);
+  it('opens no promoted topic that the source denies', slow, expectPromotedTopicStaysDenied);
   it('never allows what the source always denied, wherever it crashes', expectNoPlanAllowsTooMuch);
   it('only forbids while a denial cannot be copied', expectUncopiedDenialGrantsNothing);
   it("keeps a lifted denial that limits this cluster's own allowance", expectNeededDenialKept);

@@ -129,6 +129,57 @@ export function expectPromotedRightsKept(): Promise<void> {
   });
 }
 
+/** The source deletes a topic and then its denial, and grants the prefix to another user. The mirror keeps the records. */
+export function expectDeletedTopicStaysDenied(): Promise<void> {
+  return MirrorScene.play(async (scene) => {
+    const { source, target } = scene;
+    const [prefix, limit] = [acl('read topic shop.*'), denial('all topic shop.wages')];
+    const later = { ...prefix, principal: 'User:newcomer' };
+    await source.admin.acls.alter({ add: [prefix, limit] });
+    for (const topic of ['shop.orders', 'shop.wages']) await source.create(topic);
+    await source.send('shop.wages', 'secret');
+    scene.startMirror(withAcls);
+    await scene.untilCaughtUp();
+    await source.admin.deleteTopic('shop.wages');
+    await source.admin.acls.alter({ add: [later], remove: [limit] });
+    await scene.world.sleep(2_000);
+    deepStrictEqual(await (await connectTenant(scene))('shop.wages'), []);
+    await expectAcls(target, [prefix, limit]);
+    match(scene.warnings.join(), /"deny User:tenant all topic shop.wages" stays/);
+    match(scene.warnings.join(), /"allow User:newcomer read topic shop.\*" is not copied/);
+    await target.admin.deleteTopic('shop.wages');
+    const isCopied = async () =>
+      (await target.admin.acls.list()).map(aclKey).includes(aclKey(later));
+    await scene.until('the allowance is copied', isCopied);
+    await expectAcls(target, [prefix, later]);
+  });
+}
+
+/** A user is given a prefix on the source, except for a topic that has already been promoted. */
+export function expectPromotedTopicStaysDenied(): Promise<void> {
+  return MirrorScene.play(async (scene) => {
+    const { source } = scene;
+    for (const topic of ['shop.orders', 'shop.wages']) await source.create(topic);
+    await source.send('shop.wages', 'secret');
+    scene.startMirror(withAcls);
+    await scene.untilCaughtUp();
+    await promote(scene.select({ selectsTopic: (name) => name === 'shop.wages' }), 0);
+    const limit = denial('all topic shop.wages');
+    await source.admin.acls.alter({ add: [limit, acl('read topic shop.*')] });
+    await scene.world.sleep(2_000);
+    const read = await connectTenant(scene);
+    deepStrictEqual(await read('shop.wages'), []);
+    match(scene.warnings.join(), /"allow User:tenant read topic shop.\*" is not copied/);
+    await scene.target.admin.acls.alter({ add: [limit] });
+    await source.send('shop.orders', 'order');
+    await scene.until(
+      'the allowance is copied',
+      async () => (await read('shop.orders')).length > 0,
+    );
+    deepStrictEqual(await read('shop.wages'), []);
+  });
+}
+
 /** No mirror runs when the source changes, and the promotion is not told the mirror's options. */
 export function expectPromotionReconciles(): Promise<void> {
   return MirrorScene.play(async (scene) => {
@@ -220,7 +271,7 @@ export function expectNoPlanAllowsTooMuch(): void {
       acls = [...acls.filter(() => random.below(3) > 0), ...[1, 2, 3].map(() => drawAcl(random))];
       for (const each of questions) if (referenceAllows(acls, each)) everAllowed.add(each);
       const mirrors = [['a'], ['ab', 'b']][random.below(2)] ?? [];
-      const here = { acls: [...local.values()], mirrors, promoted: [], receiptOf };
+      const here = { acls: [...local.values()], mirrors, promoted: [], orphans: [], receiptOf };
       const { changes } = planAcls({ acls, unsupported: [] }, here);
       for (const { add, remove } of changes.slice(0, random.below(2 * changes.length + 1))) {
         for (const each of remove) local.delete(aclKey(each));
@@ -242,7 +293,7 @@ export function expectUncopiedDenialGrantsNothing(): void {
   const plan = (reach: Acl) =>
     planAcls(
       { acls: [acl('read topic orders')], unsupported: [{ description: 'the interns', reach }] },
-      { acls, mirrors: ['orders'], promoted: [], receiptOf },
+      { acls, mirrors: ['orders'], promoted: [], orphans: [], receiptOf },
     );
   const { changes, refusals } = plan({ ...denial('all topic ord*'), principal: 'User:*' });
   deepStrictEqual(changes, [{ add: [], remove: [revoked, receiptOf(revoked)] }]);
@@ -257,7 +308,7 @@ export function expectNeededDenialKept(): void {
   const acls = [acl('read topic shop.*'), limit, receiptOf(limit)];
   const { changes, omissions } = planAcls(
     { acls: [], unsupported: [] },
-    { acls, mirrors: ['shop.wages'], promoted: [], receiptOf },
+    { acls, mirrors: ['shop.wages'], promoted: [], orphans: [], receiptOf },
   );
   deepStrictEqual(changes, []);
   match(omissions.join(), /"deny User:tenant read topic shop.wages" stays/);

@@ -32,6 +32,8 @@ export interface LocalAcls {
   readonly mirrors: readonly string[];
   /** Their applications are here, and lose their rights on the source on purpose. */
   readonly promoted: readonly string[];
+  /** Mirrors whose topic the source has deleted. Its ACLs no longer say who may read their records. */
+  readonly orphans: readonly string[];
   readonly receiptOf: (acl: Acl) => Acl;
 }
 
@@ -105,10 +107,18 @@ export function planAcls(source: SourceAcls, local: LocalAcls): AclPlan {
     unsupported.flatMap((acl) => (acl.reach?.permission === permission ? acl.description : []));
   const revoked = [...copies].filter((acl) => !isOnSource(acl));
   const own = local.acls.filter((acl) => isAllowance(acl) && !isOnSource(acl) && !copies.has(acl));
-  const isStillNeeded = (denial: Acl): boolean => own.some((acl) => overlap(acl, denial));
+  const isStillNeeded = (denial: Acl): boolean =>
+    own.some((acl) => overlap(acl, denial)) || appliesToAny(denial, local.orphans);
+  // Of the denials that limit a wanted allowance, only those on promoted topics stay behind.
+  const leftBehind = [...source.acls, ...reachesOf(source)].filter(
+    (acl) => isDenial(acl) && !isHere(acl) && !isWanted(acl),
+  );
+  const opensTooMuch = (allowance: Acl): boolean =>
+    leftBehind.some((acl) => overlap(allowance, acl)) || appliesToAny(allowance, local.orphans);
   const add = (acl: Acl) => ({ add: isHere(acl) ? [acl] : [acl, receiptOf(acl)], remove: [] });
   const remove = (acl: Acl) => ({ add: [], remove: [acl, receiptOf(acl)] });
-  const granted = wanted.filter((acl) => isAllowance(acl) && !isHere(acl));
+  const missing = wanted.filter((acl) => isAllowance(acl) && !isHere(acl));
+  const granted = missing.filter((acl) => !opensTooMuch(acl));
   // Denials are repeated before a grant, in case another mirror has lifted one since they were listed.
   const denied = wanted.filter((acl) => isDenial(acl) && (granted.length > 0 || !isHere(acl)));
   const lifted = revoked.filter(isDenial);
@@ -123,7 +133,11 @@ export function planAcls(source: SourceAcls, local: LocalAcls): AclPlan {
   return {
     changes: refusals.length > 0 ? forbidding : [...forbidding, ...allowing],
     refusals,
-    omissions: [...describe('allow'), ...lifted.filter(isStillNeeded).map(describeKept)],
+    omissions: [
+      ...describe('allow'),
+      ...missing.filter(opensTooMuch).map(describeWithheld),
+      ...lifted.filter(isStillNeeded).map(describeKept),
+    ],
     warnings: own.filter((acl) => appliesToAny(acl, local.mirrors)).map(describeOwn),
   };
 }
@@ -133,11 +147,11 @@ export function planAcls(source: SourceAcls, local: LocalAcls): AclPlan {
  * also opens topics that do not exist yet, and `User:*` opens groups to principals that have no topic here.
  */
 function findWanted(
-  { acls, unsupported }: SourceAcls,
+  source: SourceAcls,
   { mirrors, promoted }: Pick<LocalAcls, 'mirrors' | 'promoted'>,
   copied: readonly Acl[],
 ): (acl: Acl) => boolean {
-  const reaches = unsupported.flatMap(({ reach }) => reach ?? []);
+  const [acls, reaches] = [source.acls, reachesOf(source)];
   const selected = new Set([
     ...selectAcls(acls, mirrors),
     ...selectAcls([...acls, ...reaches], mirrors).filter((acl) => reaches.includes(acl)),
@@ -146,6 +160,10 @@ function findWanted(
   const limitsAllowance = (acl: Acl): boolean =>
     isDenial(acl) && allowances.some((allowance) => overlap(allowance, acl));
   return (acl) => selected.has(acl) || (limitsAllowance(acl) && !appliesToAny(acl, promoted));
+}
+
+function reachesOf({ unsupported }: SourceAcls): Acl[] {
+  return unsupported.flatMap(({ reach }) => reach ?? []);
 }
 
 /** Whether some principal and some resource match both. Hosts and operations are assumed to. */
@@ -178,7 +196,11 @@ function isDenial({ permission }: Acl): boolean {
 }
 
 function describeKept(denial: Acl): string {
-  return `${describeAcl(denial)} stays although the source has removed it, because it limits an ACL that only this cluster has`;
+  return `${describeAcl(denial)} stays although the source has removed it, because it limits an ACL that only this cluster has, or protects a mirror whose topic the source has deleted`;
+}
+
+function describeWithheld(allowance: Acl): string {
+  return `${describeAcl(allowance)} is not copied, because it would also open a promoted topic that the source denies, or a mirror whose topic the source has deleted. Add that denial here, or delete that mirror`;
 }
 
 function describeOwn(allowance: Acl): string {
