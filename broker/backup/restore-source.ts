@@ -259,7 +259,7 @@ function describeGaps(
 function describeUnnamedGap(topic: SourceTopic, gaps: PointRoot['gaps']): SourceGap[] {
   const { name, partitions, logs } = topic;
   if (logs.length >= partitions || !hasBackup(topic)) return [];
-  const named = new Set(gaps.flatMap((gap) => (gap.topic === name ? gap.partition : [])));
+  const named = new Set<number>(gaps.flatMap((gap) => (gap.topic === name ? gap.partition : [])));
   const lacking = Array.from({ length: partitions }, (_, partition) => partition)
     .filter((partition) => partition >= logs.length && !named.has(partition))
     .map((partition) => `${name}/${partition}`);
