@@ -25,7 +25,13 @@ import { countWanted } from './core/acls.ts';
 import { type Obstacle, selectCommitted } from './core/committed-batches.ts';
 import { describeStop, partitionName } from './core/progress.ts';
 import { type SourceSetting, type TopicPair } from './core/topics.ts';
-import { readAcls, readGroups, readSettings, settingsOf } from './kafka-admin.ts';
+import {
+  readAcls,
+  readGroups,
+  readSettings,
+  requireAllAclsVisible,
+  settingsOf,
+} from './kafka-admin.ts';
 import { inspect } from './promotion.ts';
 
 export const mirrorCheckCommand: Command = {
@@ -181,6 +187,7 @@ async function checkGroupsAndAcls(
     problems.push(`the group offsets cannot be copied: ${HighwaterError.from(caught).message}`);
   }
   try {
+    await requireAllAclsVisible(source);
     const { acls, unsupported } = await readAcls(source);
     const count = countWanted(
       { acls, unsupported },

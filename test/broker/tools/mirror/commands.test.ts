@@ -53,6 +53,11 @@ it.each([
   ['check FROM', 4, 'Not copied: the progress of queues and share groups, and locks'],
   ['check FROM --topics shop --replication-factor 3', 4, 'topic "shop" cannot be copied'],
   ['check FROM --topics shop', 0, 'the offsets of 1 group: billing'],
+  [
+    'check FROM --topics shop',
+    0,
+    'Not copied: ACLs: the source is a Highwater cluster, which may hide',
+  ],
   ['status FROM', 1, 'start one with "highwater mirror run"'],
   ['promote --topics orders --force', 1, 'no topic that matches --topics is a mirror'],
 ])('mirror %s exits with %i, and says: %s', async (line, code, message) => {
