@@ -6,6 +6,7 @@ import type { Authenticator } from '../../../broker/security/authenticator.ts';
 import { parseRole } from '../../../broker/security/core/acl-index.ts';
 import { clientRoundTripMs, connectHosts } from '../../../broker/testing/virtual-network.ts';
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
+import { loadCroner } from '../../../client/schedule/cron.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
@@ -20,6 +21,9 @@ import { SimNode } from './sim-node.ts';
 import type { ClusterSwarm } from './swarm.ts';
 import { machineOf } from './variants/machines.ts';
 import { resizeInternalTopic } from './variants/small-coordinators.ts';
+
+// Virtual time would run on while a client imports it.
+await loadCroner();
 
 const operator = { name: 'operator', roles: [parseRole('admin') ?? []].flat() };
 const tenant = { name: 'tenant', roles: [] };

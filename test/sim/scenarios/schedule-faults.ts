@@ -1,7 +1,5 @@
 /** Three instances of a schedule with different clocks. The active one keeps being killed or paused during an occurrence. */
 import { ok } from 'node:assert';
-// Virtual time would run on while the client imports it.
-import 'croner';
 import { openClient } from '../../../client/client.ts';
 import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
 import { auditSchedule, everySecond } from '../../support/schedule-audit.ts';
