@@ -25,8 +25,8 @@ describe.skipIf(browserPath === undefined)('the report of highwater bench', () =
     onTestFinished(dispose);
     const report = join(root, 'report.html');
     await using cluster = await startCluster({ nodes: 1 });
-    const { rows } = await runBench(
-      `--brokers ${cluster.brokers.join()} ${briefly} --flush ack --report ${report}`,
+    const { rows, conclusion } = await runBench(
+      `--brokers ${cluster.brokers.join()} ${briefly} --report ${report}`,
     );
     const browser = await launch();
     onTestFinished(() => browser.close());
@@ -37,17 +37,17 @@ describe.skipIf(browserPath === undefined)('the report of highwater bench', () =
     })) {
       const { page, errors, hosts } = await openPage(browser, pathToFileURL(report).href, screen);
       expect(await page.locator('h2').allTextContents()).toEqual([
-        'Throughput',
+        'Figures',
         'Latency',
-        'Latency against offered load',
-        'Timeline',
         'What each level can lose',
         'Machine and settings',
       ]);
       expect(
         await page.locator('table').first().locator('td:nth-child(2)').allTextContents(),
-      ).toEqual(rows.map(({ summary }) => formatFigure(summary.recordsPerSecond?.median)));
-      const chart = page.getByRole('img', { name: /^Records written per second/ });
+      ).toEqual(rows.slice(0, 3).map(({ summary }) => formatFigure(summary['per_s']?.median)));
+      const chart = page.getByRole('img', { name: /^Awaited writes/ });
+      expect(await page.locator('.lead').allTextContents()).toEqual(conclusion.slice(0, 2));
+      expect(conclusion[0]).toMatch(/^For payments/);
       expect(await chart.locator('.bar').count()).toBe(3);
       expect(await page.evaluate(clippedLabels)).toEqual([]);
       expect([errors, [...hosts], await scrollsHorizontally(page)]).toEqual([[], [''], false]);

@@ -26,7 +26,7 @@ it('measures Apache Kafka beside Highwater, and removes its topics', async (cont
     'flushed leader',
     'flushed all',
   ]);
-  for (const { summary } of rows) expect(summary.endToEnd).toBeDefined();
+  for (const { summary } of rows) expect(summary['e2e_p50_ms']).toBeDefined();
   const topics = async () => (await client.send(1, metadataApi, { topics: null })).topics;
   await expect.poll(topics).toEqual([]);
 });

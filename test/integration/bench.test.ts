@@ -43,11 +43,12 @@ describe('highwater bench on a running cluster', () => {
 
   it('bounds each sample, and removes its topics', async () => {
     const { rows } = await runBench(
-      `${at} --quick --rounds 1 --warm-up 0 --acks all --flush os --generators 2 --max-disk 16MiB`,
+      `${at} --quick --rounds 1 --warm-up 0 --acks all --workload bulk --generators 2 --max-disk 16MiB`,
     );
     const samples = rows.flatMap((row) => row.samples);
-    expect(samples.map(({ kind }) => kind)).toEqual(['latency', 'throughput', 'load']);
-    for (const { records } of samples) expect(records * 1024).toBeLessThanOrEqual(16 * 2 ** 20);
+    expect(samples.map((sample) => 'per_s' in sample)).toEqual([false, true]);
+    for (const { records = NaN } of samples)
+      expect(records * 1024).toBeLessThanOrEqual(16 * 2 ** 20);
     expect(await benchTopics()).toEqual([]);
   });
 
@@ -69,8 +70,8 @@ describe('highwater bench on a running cluster', () => {
     // The length of the stall is the input of this test.
     await sleep(7_000);
     cluster.node(1).resume();
-    const { ack, endToEnd } = (await running).rows[0]?.summary ?? {};
-    expect(Math.min(ack?.max ?? 0, endToEnd?.max ?? 0)).toBeGreaterThan(6_000);
+    const { ack_max_ms = 0, e2e_max_ms = 0 } = (await running).rows[0]?.samples[0] ?? {};
+    expect(Math.min(ack_max_ms, e2e_max_ms)).toBeGreaterThan(6_000);
   });
 
   it('removes its topics after Ctrl-C', async () => {
@@ -93,16 +94,49 @@ describe('highwater bench on a running cluster', () => {
   it("measures a second cluster alongside, both over Kafka's protocol", async () => {
     const other = await startLoginNode();
     onTestFinished(() => other.stop());
-    const { rows, clusters } = await runBench(
+    const { rows, conditions } = await runBench(
       `${at} ${briefly} --workload keyed --acks all --kafka ${other.address} --kafka-user root`,
       { KAFKA_PASSWORD: password },
     );
-    expect(clusters.map(({ protocol }) => protocol)).toEqual(['kafka', 'kafka']);
+    for (const name of ['Highwater', 'Other Highwater'])
+      expect(conditions[name]).toContain('Kafka client');
     expect(rows.map(({ scenario }) => scenario.cluster)).toEqual(['Highwater', 'Other Highwater']);
-    expect(JSON.stringify(clusters)).not.toContain(password);
+    expect(JSON.stringify(conditions)).not.toContain(password);
     const left = await other.root.admin.listTopics();
     expect(left.filter(({ isInternal }) => !isInternal)).toMatchObject([{ name: 'orders' }]);
   });
+
+  it('reports how many records arrived without acknowledgements', async () => {
+    const { rows } = await runBench(`${at} ${briefly} --workload bulk --acks none`);
+    expect(rows[0]?.summary['per_s']?.median).toBeGreaterThan(0);
+    expect(Object.keys(rows[0]?.summary ?? {})).toEqual(
+      expect.arrayContaining(['lost', 'e2e_p50_ms']),
+    );
+    expect(rows[0]?.summary).not.toHaveProperty('ack_p50_ms');
+  });
+
+  it('searches for a rate, and says so if none meets the limit', async () => {
+    const { rows, conclusion } = await runBench(
+      `${at} --warm-up 0 --acks all --find-max --p99 0ms`,
+    );
+    expect(rows[0]?.samples).toMatchObject([{ meets_limit: 0 }, { meets_limit: 0 }]);
+    expect(conclusion).toEqual([expect.stringContaining('no rate meets a p99 of 0 ms')]);
+  });
+
+  it.each(['--network zones', '--fault cut-off'])(
+    'refuses %s, however it is named',
+    async (line) => {
+      const byOption = await startBench(`${at} ${line}`).ended;
+      const byVariable = await startBench(line, { HIGHWATER_BROKERS: cluster.brokers.join() })
+        .ended;
+      for (const { code, err } of [byOption, byVariable])
+        expect([code, err]).toEqual([
+          2,
+          expect.stringContaining('a cluster that the command starts'),
+        ]);
+      expect(await benchTopics()).toEqual([]);
+    },
+  );
 
   it('fails instead of starting a cluster if the given one does not answer', async () => {
     const { code, err } = await startBench('--brokers 127.0.0.1:1 --timeout 200ms').ended;
@@ -116,18 +150,29 @@ describe('highwater bench on a cluster of its own', () => {
     const { rows } = await runBench(
       '--quick --warm-up 0 --acks all --fault pause-leader,kill-leader',
     );
-    const [paused, killed] = rows.map(({ summary }) => summary);
+    const [paused, killed] = rows.map(({ samples }) => samples[0]);
     // A third of the records fall due during the pause. A closed loop would time only one of them.
-    expect(paused?.ack?.p90).toBeGreaterThan(500);
-    expect(paused?.ack?.p99).toBeGreaterThan(900);
-    expect([killed?.lost, rows[1]?.samples[0]?.records]).toEqual([0, 3_000]);
+    expect(paused?.['ack_p90_ms']).toBeGreaterThan(500);
+    expect(paused?.['ack_p99_ms']).toBeGreaterThan(900);
+    expect(killed).toMatchObject({ lost: 0, records: 3_000 });
+  });
+
+  it('loses the records in flight at acks=leader in a cut-off, and none at the other levels', async () => {
+    const { rows } = await runBench(
+      '--quick --warm-up 0 --network regions --fault cut-off --flush os --rounds 2 --rate 1000',
+    );
+    const losses = rows.map(({ samples }) =>
+      samples.reduce((sum, { lost = NaN }) => sum + lost, 0),
+    );
+    expect(losses[0]).toBeGreaterThan(0);
+    expect(losses.slice(1)).toEqual([0, 0]);
   });
 
   it('leaves no process or file after Ctrl-C', async () => {
     const { root, dispose } = await scratch();
     onTestFinished(dispose);
     const bench = startBench(`--data ${root} ${endless}`);
-    await expect.poll(() => bench.text.err, { timeout: 120_000 }).toContain('Round 1');
+    await expect.poll(() => bench.text.err, { timeout: 120_000 }).toContain('Measuring');
     bench.interrupt();
     expect((await bench.ended).code).toBe(130);
     expect([bench.hasProcesses(), await readdir(root)]).toEqual([false, []]);

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { onTestFinished } from 'vitest';
-import type { BenchResult } from '../../broker/tools/bench/result.ts';
+import type { BenchResult, ScenarioRow } from '../../broker/tools/bench/result.ts';
 import { builtCommand } from './built-command.ts';
 
 /** The least load that still takes every kind of sample. */
@@ -33,12 +33,11 @@ export function startBench(line: string, environment: NodeJS.ProcessEnv = {}) {
   };
 }
 
+type Printed = Omit<BenchResult, 'rows'> & { rows: ScenarioRow[]; conclusion: string[] };
+
 /** Resolves to the result of a valid run. */
-export async function runBench(
-  line: string,
-  environment?: NodeJS.ProcessEnv,
-): Promise<BenchResult> {
+export async function runBench(line: string, environment?: NodeJS.ProcessEnv): Promise<Printed> {
   const { code, out, err } = await startBench(`${line} --json`, environment).ended;
   if (code !== 0) throw new Error(`highwater bench exited with ${code}:\n${err}`);
-  return JSON.parse(out) as BenchResult;
+  return JSON.parse(out) as Printed;
 }

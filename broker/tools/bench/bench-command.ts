@@ -1,28 +1,29 @@
-/** `highwater bench`: measures what each acks level costs, on one cluster or beside Kafka. */
-import { writeFileSync } from 'node:fs';
+/** `highwater bench`: measures what each acks level buys and costs, on one cluster or beside Kafka. */
 import { type Command, type CommandContext, exitCodes } from '../../../client/cli/command.ts';
 import { clusterOptions } from '../../../client/cli/connection.ts';
 import { kafkaConnectOptions, kafkaOptions } from '../../../client/cli/kafka-connection.ts';
-import { sharedNow } from '../../../client/cli/load/open-loop.ts';
+import { plural } from '../../../client/cli/output.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
-import { packageVersion } from '../../../proto/runtime/node/package-files.ts';
-import { type BenchCluster, kafkaCluster } from './clusters.ts';
-import { describeMachine, type MachineFacts } from './machine.ts';
+import { type BenchCluster, type ClusterFacts, kafkaCluster } from './clusters.ts';
+import { describeShared } from './labels.ts';
 import { parsePlan, planOptions } from './plan.ts';
-import { checkReportPath, reportPage } from './report.ts';
-import { type BenchResult, resultFormat, type Scenario, summarize } from './result.ts';
-import { Runner } from './runner.ts';
+import { checkReportPath, presentResult } from './report.ts';
+import type { BenchResult, Scenario } from './result.ts';
+import { Run } from './run.ts';
 import { Sampler } from './sampler.ts';
-import { type SetUp, withSetUp } from './set-up.ts';
-import { describeRun, formatTable, resultTable } from './table.ts';
+import { Schedule } from './schedule.ts';
+import { findNamedCluster, type SetUp, withSetUp } from './set-up.ts';
 import { findWarnings } from './warnings.ts';
 
 export const benchCommand: Command = {
   options: [
     { name: 'report', value: 'FILE', description: 'Also write a self-contained HTML report.' },
     ...planOptions,
-    { name: 'own-cluster', description: 'Start a cluster for the run, even if one is running.' },
+    {
+      name: 'own-cluster',
+      description: 'Start a cluster, even if a profile or variable names one.',
+    },
     {
       name: 'data',
       value: 'DIR',
@@ -38,28 +39,21 @@ export const benchCommand: Command = {
   ],
   examples: [
     'highwater bench --report bench.html',
+    'highwater bench --network regions --acks none,leader,semi-sync,all',
+    'highwater bench --find-max --p99 20ms --acks all --brokers highwater-1:9092',
     'highwater bench --workload awaited,keyed --acks all --json > result.json',
     'highwater bench --record-bytes 100,1KiB,16KiB --acks all --flush ack',
     'highwater bench --fault slow-follower,kill-leader --report faults.html',
     'highwater bench --kafka kafka-1:9092 --brokers highwater-1:9092 --warm-up 5m',
   ],
   async run(context) {
-    const plan = parsePlan(context);
-    const report = context.option('report');
-    if (report !== undefined) checkReportPath(report);
-    const machine = describeMachine();
+    const plan = parsePlan(context, context.has('kafka') ? '--kafka' : findNamedCluster(context));
+    checkReportPath(context.option('report'));
+    const run = new Run(plan.settings.kind, context.output, 'short');
     const peer = await findKafka(context);
     if (peer === 'unreachable') return exitCodes.unreachable;
-    const result = await withSetUp(context, plan, peer, (setUp) =>
-      measure(context, setUp, machine),
-    );
-    if (context.signal.aborted) return exitCodes.interrupted;
-    await printResult(context, result);
-    if (report !== undefined) {
-      writeFileSync(report, reportPage([{ name: '', result }], resultTable(result)));
-      context.output.note(`Wrote the report to ${report}`);
-    }
-    return result.valid ? exitCodes.ok : exitCodes.checkFailed;
+    const result = await withSetUp(context, plan, peer, (setUp) => measure(context, setUp, run));
+    return context.signal.aborted ? exitCodes.interrupted : presentResult(context, result);
   },
 };
 
@@ -84,63 +78,66 @@ async function findKafka(
 
 async function measure(
   { output, signal }: CommandContext,
-  { clusters, scenarios, settings, client, local }: SetUp,
-  facts: MachineFacts,
+  setUp: SetUp,
+  run: Run,
 ): Promise<BenchResult> {
-  const [startedAt, startMs] = [new Date().toISOString(), sharedNow()];
+  const { clusters, scenarios, settings, client, local } = setUp;
   const samplers = new Map(
     clusters.map((cluster) => [
       cluster.facts.name,
-      new Sampler({ cluster, settings, startMs, client, local }),
+      new Sampler({ cluster, settings, client, local }),
     ]),
   );
   const assigned = scenarios.flatMap((scenario): [Scenario, Sampler][] => {
     const sampler = samplers.get(scenario.cluster);
     return sampler ? [[scenario, sampler]] : [];
   });
-  const runner = new Runner(new Map(assigned), settings, output);
-  const errors: string[] = [];
   try {
-    const failure = await Promise.race([runner.run(), whenAborted(signal)]);
-    if (failure !== undefined) errors.push(failure);
+    const schedule = new Schedule(run, new Map(assigned), settings);
+    await Promise.race([schedule.takeAll(output), whenAborted(signal)]);
   } finally {
     output.status('');
-    if (signal.aborted) output.note('Stopping, and removing what the benchmark has written');
+    if (signal.aborted) {
+      run.invalid('it was interrupted');
+      output.note('Stopping, and removing what the benchmark has written');
+    }
     for (const [name, sampler] of samplers) {
       const left = (await sampler.close()).join(', ');
       if (left !== '') output.note(`Warning: could not delete these topics from ${name}: ${left}`);
     }
   }
-  const rows = runner.rows
-    .filter(({ samples }) => samples.length > 0)
-    .map(({ scenario, samples }) => ({
-      scenario,
-      summary: summarize({ scenario, samples }),
-      samples,
-    }));
-  const run = {
-    settings,
-    clusters: clusters.map((cluster) => cluster.facts),
-    machine: { ...facts, ...local?.disk },
-    rows,
-  };
+  const result = run.finish(describeConditions(setUp), local?.disk);
+  const facts = clusters.map((cluster) => cluster.facts);
+  return { ...result, warnings: findWarnings({ ...result, settings, clusters: facts }) };
+}
+
+function describeConditions({ clusters, scenarios, settings }: SetUp): BenchResult['conditions'] {
+  const { kind, rounds, durationMs, warmUpMs, latencyRate, generators, maxDiskBytes, topic } =
+    settings;
+  const isSearch = kind === 'find-max';
+  const repeats = isSearch ? '' : rounds === 1 ? 'One round. ' : `Medians of ${rounds} rounds. `;
+  const hasRate = scenarios.map(({ rate }) => isSearch || rate !== undefined);
+  const exception = hasRate.includes(true) ? ' unless the row has a rate' : '';
+  const at = hasRate.includes(false) ? `, at ${latencyRate} records/s${exception}` : '';
+  const shared = describeShared(scenarios);
   return {
-    format: resultFormat,
-    version: packageVersion(),
-    startedAt,
-    seconds: (sharedNow() - startMs) / 1_000,
-    valid: errors.length === 0,
-    errors,
-    // The sample that failed would raise false ones.
-    warnings: findWarnings(errors.length === 0 ? run : { ...run, rows: [] }),
-    ...run,
+    Load: `${shared && `${shared}.\n`}${repeats}Latency is in milliseconds${at}.`,
+    ...Object.fromEntries(clusters.map(({ facts }) => [facts.name, describeCluster(facts)])),
+    Processes: `${plural(generators, 'writing process', 'writing processes')} and 1 reading process`,
+    Topics: topic === undefined ? 'A new one for each sample' : `The existing topic ${topic}`,
+    Samples: `After ${warmUpMs / 1_000} s of warm-up, each lasts ${durationMs / 1_000} s or stores ${Math.round(maxDiskBytes / 2 ** 20)} MiB, and is read back`,
   };
 }
 
-async function printResult({ output }: CommandContext, result: BenchResult): Promise<void> {
-  if (output.isJson) await output.write(`${JSON.stringify(result)}\n`);
-  if (result.rows.length > 0)
-    output.print(`\n${describeRun(result)}\n\n${formatTable(resultTable(result))}\n`);
-  for (const warning of result.warnings) output.note(`Warning: ${warning}`);
-  for (const error of result.errors) output.note(`The run is invalid: ${error}`);
+function describeCluster({
+  brokerCount,
+  brokers,
+  protocol,
+  isStartedByBench,
+}: ClusterFacts): string {
+  const place = isStartedByBench
+    ? 'started for this run, sharing the cores and the disk with the load'
+    : `at ${brokers.join(', ')}`;
+  const client = protocol === 'grpc' ? 'the TypeScript client' : "the command's own Kafka client";
+  return `${plural(brokerCount, 'broker')} ${place}, reached with ${client}`;
 }

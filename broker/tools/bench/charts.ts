@@ -1,137 +1,53 @@
-/** The charts of a report. Each row of a result keeps one colour in all of them. */
-import type { Chart, Mark, Point, Series } from '../../../client/cli/report/chart.ts';
-import { labelsFor } from './labels.ts';
-import { type BenchResult, mainSamples, type Sample, samplesOf } from './result.ts';
-import { type NamedResult, scenariosOf } from './table.ts';
+/** The charts of a sweep over settings. */
 
-export type ChartRow = BenchResult['rows'][number] & {
-  readonly label: string;
-  readonly color: number;
-};
+import { intervalMs } from '../../../client/cli/load/write-load.ts';
+import type { Chart, Mark, Point } from '../../../client/cli/report/chart.ts';
+import { colorsFor, labelsFor, settingNames, varies } from './labels.ts';
+import type { ScenarioRow } from './result.ts';
 
-/** Labels the rows. The same scenario of two results stays together. */
-export function chartRows(results: readonly NamedResult[]): ChartRow[] {
-  const scenarios = scenariosOf(results.map(({ result }) => result));
-  const label = labelsFor(scenarios);
-  const order = scenarios.map(label);
-  return results
-    .flatMap(({ name, result }) =>
-      result.rows.map((row) => ({ name, row, own: label(row.scenario) })),
-    )
-    .sort((a, b) => order.indexOf(a.own) - order.indexOf(b.own))
-    .map(({ name, row, own }, color) => ({ ...row, label: name ? `${name}: ${own}` : own, color }));
-}
-
-export function throughputChart(
-  rows: readonly ChartRow[],
-  unit: 'Records' | 'MB' = 'Records',
-): Chart {
-  const bars = rows.flatMap(({ label, color, scenario, summary: { recordsPerSecond: rate } }) => {
-    const scale = unit === 'MB' ? scenario.recordBytes / 1e6 : 1;
-    if (rate === undefined) return [];
-    return {
-      label,
-      color,
-      value: scale * rate.median,
-      range: [scale * rate.min, scale * rate.max] as const,
-    };
-  });
-  return {
-    kind: 'bars',
-    title: `${unit} written per second: median and range of the rounds`,
-    bars,
+/** Leaves out the charts for which no row has a figure. */
+export function sweepCharts(rows: readonly ScenarioRow[]): Chart[] {
+  const scenarios = rows.map(({ scenario }) => scenario);
+  const colorOf = colorsFor(scenarios);
+  const titles = {
+    per_s: 'Records written per second: median and range of the rounds',
+    ...(varies(scenarios, 'recordBytes') && { MB_per_s: 'MB written per second' }),
+    ack_p50_ms: 'Time to acknowledgement: median (ms)',
+    ack_p99_ms: 'Time to acknowledgement: 99th percentile (ms)',
   };
-}
-
-export function latencyChart(rows: readonly ChartRow[], percentile: 'p50' | 'p99'): Chart {
-  const bars = rows.flatMap(({ label, color, summary: { ack } }) =>
-    ack ? { label, color, value: ack[percentile] } : [],
-  );
-  const name = percentile === 'p50' ? 'median' : '99th percentile';
-  return { kind: 'bars', title: `Time to acknowledgement: ${name} (ms)`, bars };
-}
-
-export function loadChart(rows: readonly ChartRow[], percentile: 'p50' | 'p99'): Chart {
-  const pointsOf = (row: ChartRow): Point[] => {
-    const base = {
-      ack: row.summary.ack,
-      offeredPerSecond: samplesOf(row, 'latency')[0]?.offeredPerSecond,
-    };
-    return [base, ...samplesOf(row, 'load')]
-      .flatMap(({ ack, offeredPerSecond = 0 }): Point[] =>
-        ack ? [[offeredPerSecond, ack[percentile]]] : [],
-      )
-      .sort(([a], [b]) => a - b);
-  };
-  return {
-    kind: 'lines',
-    title: `Time to acknowledgement by offered records per second: ${percentile} (ms)`,
-    xUnit: '/s',
-    shape: 'dots',
-    isLogarithmic: true,
-    series: seriesOf(rows, pointsOf),
-  };
-}
-
-/** Lays the rows over each other, with one round after another. */
-export function runTimeline(rows: readonly ChartRow[]): Chart {
-  const roundSeconds = Math.max(...rows.flatMap(mainSamples).map(({ seconds }) => seconds));
-  const rounds = Math.max(...rows.map((row) => mainSamples(row).length));
-  const pointsOf = (row: ChartRow): Point[] =>
-    mainSamples(row).flatMap((sample, round) => {
-      const rates = ratesOf(sample).map(
-        ([second, rate]): Point => [round * roundSeconds + second, rate],
-      );
-      return [...rates, [0, Number.NaN] as const];
+  return Object.entries(titles).flatMap(([figure, title]): Chart[] => {
+    const bars = rows.flatMap(({ name, scenario, summary: { [figure]: spread } }) => {
+      if (spread === undefined) return [];
+      const range = [spread.min, spread.max] as const;
+      return { label: name, color: colorOf(scenario), value: spread.median, range };
     });
-  return {
-    kind: 'lines',
-    title: 'Records acknowledged per second, round by round',
-    xUnit: ' s',
-    shape: 'steps',
-    series: seriesOf(rows, pointsOf),
-    marks: Array.from({ length: rounds }, (_, at) => ({
-      x: at * roundSeconds,
-      kind: 'phase',
-      label: `round ${at + 1}`,
-    })),
-  };
-}
-
-/** Lays the first round of rows with the same fault over each other. */
-export function faultTimeline(rows: readonly ChartRow[], fault: string): Chart {
-  const pointsOf = (row: ChartRow): Point[] => {
-    const { intervalMs = 0, maxAckMs = [] } = mainSamples(row)[0]?.timeline ?? {};
-    return maxAckMs.flatMap((ms, at): Point[] => (ms > 0 ? [[(at * intervalMs) / 1_000, ms]] : []));
-  };
-  const [from, to] = rows.flatMap(mainSamples)[0]?.faultSeconds ?? [];
-  const marks: Mark[] = from === undefined ? [] : [{ x: from, kind: 'fault', label: fault }];
-  if (to !== undefined && fault !== 'kill-leader')
-    marks.push({ x: to, kind: 'phase', label: 'fault ends' });
-  return {
-    kind: 'lines',
-    title: `Slowest acknowledgement in each tenth of a second with ${fault}, first round (ms)`,
-    xUnit: ' s',
-    isLogarithmic: true,
-    series: seriesOf(rows, pointsOf),
-    marks,
-  };
-}
-
-function seriesOf(rows: readonly ChartRow[], pointsOf: (row: ChartRow) => Point[]): Series[] {
-  return rows.map((row) => ({ label: row.label, color: row.color, points: pointsOf(row) }));
-}
-
-/** Averages over a few equal spans, because large batches are acknowledged in bursts. */
-function ratesOf({ timeline: { intervalMs, records }, seconds }: Sample): Point[] {
-  const spans = Math.min(60, Math.max(1, Math.floor(records.length / 5)));
-  const points = Array.from({ length: spans }, (_, at): Point => {
-    const [from = 0, to = 0] = [at, at + 1].map((span) =>
-      Math.round((span * records.length) / spans),
-    );
-    const count = records.slice(from, to).reduce((sum, part) => sum + part, 0);
-    const start = (from * intervalMs) / 1_000;
-    return [start, count / ((at + 1 === spans ? seconds : (to * intervalMs) / 1_000) - start)];
+    return bars.length === 0 ? [] : [{ kind: 'bars', title, bars }];
   });
-  return [...points, [seconds, points.at(-1)?.[1] ?? 0]];
+}
+
+/** Lays the acks levels of each faulty scenario over each other. */
+export function faultCharts(all: readonly ScenarioRow[]): Chart[] {
+  const rows = all.filter(({ timeline }) => timeline !== undefined);
+  const scenarios = rows.map(({ scenario }) => scenario);
+  const colorOf = colorsFor(scenarios);
+  const label = labelsFor(
+    scenarios,
+    settingNames.filter((name) => name !== 'acks'),
+  );
+  return Array.from(new Set(scenarios.map(label)), (name): Chart => {
+    const group = rows.filter(({ scenario }) => label(scenario) === name);
+    const { fault = 'none' } = group[0]?.scenario ?? {};
+    const { fault_from_s: from = 0, fault_to_s: to = 0 } = group[0]?.samples[0] ?? {};
+    const marks: Mark[] = [{ x: from, kind: 'fault', label: fault }];
+    if (!/kill|cut/.test(fault)) marks.push({ x: to, kind: 'phase', label: 'fault ends' });
+    const series = group.map(({ name: row, scenario, timeline = [] }) => ({
+      label: row,
+      color: colorOf(scenario),
+      points: timeline.flatMap((ms, at): Point[] =>
+        ms > 0 ? [[(at * intervalMs) / 1e3, ms]] : [],
+      ),
+    }));
+    const title = `Slowest acknowledgement in each tenth of a second with ${name || fault}, first round (ms)`;
+    return { kind: 'lines', title, xUnit: ' s', logarithmic: 'y', series, marks };
+  });
 }

@@ -14,7 +14,17 @@ import { describeClientQuotasApi } from '../../../proto/kafka/messages/security.
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { listenForAbort, throwIfAborted } from '../../../proto/runtime/abort.ts';
 import { until } from '../../testing/cluster-view.ts';
-import type { ClusterFacts, Scenario } from './result.ts';
+import type { Scenario } from './result.ts';
+
+export interface ClusterFacts {
+  readonly name: string;
+  readonly brokers: readonly string[];
+  readonly brokerCount: number;
+  readonly protocol: 'grpc' | 'kafka';
+  readonly isStartedByBench: boolean;
+  /** False also if the principal may not list them. */
+  readonly hasQuotas: boolean;
+}
 
 export interface BenchCluster {
   readonly facts: ClusterFacts;
@@ -35,6 +45,7 @@ interface ReplicaState {
 }
 
 const deleteTimeoutMs = 10_000;
+const inSyncTimeoutMs = 120_000;
 
 /** The settings that cluster-wide defaults must not change, and that both systems have. */
 function sharedConfig({ replicationFactor }: Scenario): Record<string, string> {
@@ -97,6 +108,7 @@ export async function highwaterCluster(
         async () => (await describeReplicas(name)).isInSync,
         Boolean,
         `a leader and a full ISR for every partition of "${name}"`,
+        inSyncTimeoutMs,
       );
     },
     deleteTopic: (name) =>

@@ -1,38 +1,36 @@
 /** Pairs the rows of two results. A setting that is fixed within each run may differ between them. */
 import { formatFigure } from '../../../client/cli/report/figures.ts';
 import { labelsFor, phraseOf, settingNames, varies } from './labels.ts';
-import type { BenchResult, Scenario, Spread, Summary } from './result.ts';
-import { scenariosOf, type Table } from './table.ts';
+import {
+  type BenchResult,
+  overlap,
+  type Row,
+  type Scenario,
+  type Spread,
+  scenarioRows,
+} from './result.ts';
+import type { Table } from './table.ts';
 
-/** Has a row for each scenario of either result. */
+const mainFigures = ['per_s', 'ack_p50_ms', 'ack_p99_ms', 'e2e_p99_ms'];
+
+/** Has a line for each main figure of each row of either result. */
 export function comparisonTable(a: BenchResult, b: BenchResult): Table {
-  const swept = settingNames.filter((name) =>
-    [a, b].some((run) => varies(scenariosOf([run]), name)),
-  );
-  const keyOf = (scenario: Scenario): string => swept.map((name) => scenario[name]).join();
-  const scenarios = scenariosOf([a, b]);
-  const label = labelsFor(scenarios, swept);
-  const rows = Array.from(new Map(scenarios.map((at) => [keyOf(at), at])), ([key, scenario]) => {
-    const pair = [a, b].map((run) => run.rows.find((row) => keyOf(row.scenario) === key)?.summary);
-    const cells = (figure: (summary: Summary) => number | undefined, note = ''): string[] => {
-      const [before, after] = pair.map((summary) => summary && figure(summary));
-      const change = before && after !== undefined ? formatChange(after / before) + note : '–';
-      return [`${formatFigure(before)} → ${formatFigure(after)}`, change];
-    };
-    const isNoise = overlap(pair[0]?.recordsPerSecond, pair[1]?.recordsPerSecond);
-    return [
-      label(scenario) || 'the only one',
-      ...cells(
-        ({ recordsPerSecond }) => recordsPerSecond?.median,
-        isNoise ? ' (within range)' : '',
-      ),
-      ...cells(({ ack }) => ack?.p50),
-      ...cells(({ ack }) => ack?.p99),
-      ...cells(({ endToEnd }) => endToEnd?.p99),
-    ];
+  const swept = settingNames.filter((name) => [a, b].some((run) => varies(scenariosOf(run), name)));
+  const label = labelsFor(scenariosOf(a, b), swept);
+  const nameOf = ({ name, scenario }: Row): string => (scenario ? label(scenario) : name);
+  const rows = [...new Set([...a.rows, ...b.rows].map(nameOf))].flatMap((name) => {
+    const pair = [a, b].map((run) => run.rows.find((row) => nameOf(row) === name));
+    const figures = new Set(pair.flatMap((row) => Object.keys(row?.summary ?? {})));
+    const isScenario = pair.some((row) => row?.scenario !== undefined);
+    return [...figures]
+      .filter((figure) => !isScenario || mainFigures.includes(figure))
+      .map((figure) => {
+        const [before, after] = pair.map((row) => row?.summary[figure]);
+        const medians = [before, after].map((spread) => formatFigure(spread?.median));
+        return [name ? `${name}: ${figure}` : figure, ...medians, formatChange(before, after)];
+      });
   });
-  const figures = ['records/s', 'ack p50 ms', 'ack p99 ms', 'e2e p99 ms'];
-  return { header: ['scenario', ...figures.flatMap((name) => [name, 'change'])], rows };
+  return { header: ['figure', 'A', 'B', 'change'], rows };
 }
 
 /** Names what else, besides the figures, is not the same in the two runs. */
@@ -45,29 +43,24 @@ export function describeDifferences(a: BenchResult, b: BenchResult): string[] {
 }
 
 function conditionsOf(result: BenchResult): Map<string, string> {
-  const { machine, settings, clusters, rows } = result;
-  const scenarios = scenariosOf([result]);
+  const scenarios = scenariosOf(result);
   const fixed = settingNames.filter((name) => !varies(scenarios, name));
+  const { Load: _, ...conditions } = result.conditions;
   return new Map([
-    ...rows
+    ...scenarios
       .slice(0, 1)
-      .flatMap(({ scenario }) => [
-        ...fixed.map((name) => [name, phraseOf(scenario, name)] as const),
-        ['content', `${scenario.content} values`] as const,
-      ]),
-    ['machine', `${machine.cores} cores of ${machine.cpu}`],
-    ['protocol', clusters[0]?.protocol === 'kafka' ? 'a Kafka client' : 'the TypeScript client'],
-    ['brokers', `${clusters[0]?.brokerCount} brokers`],
-    ['generators', `--generators ${settings.generators}`],
-    ['duration', `samples of ${settings.durationMs} ms`],
+      .flatMap((first) => fixed.map((name) => [name, phraseOf(first, name)] as const)),
+    ...Object.entries(conditions).map(([name, text]) => [name, `"${text}"`] as const),
+    ['machine', `${result.machine.cores} cores of ${result.machine.cpu}`],
   ]);
 }
 
-function formatChange(ratio: number): string {
-  const percent = Math.round(100 * (ratio - 1));
-  return `${percent > 0 ? '+' : ''}${percent}%`;
+function scenariosOf(...results: readonly BenchResult[]): Scenario[] {
+  return scenarioRows(...results).map(({ scenario }) => scenario);
 }
 
-function overlap(a: Spread | undefined, b: Spread | undefined): boolean {
-  return a !== undefined && b !== undefined && a.min <= b.max && b.min <= a.max;
+function formatChange(before: Spread | undefined, after: Spread | undefined): string {
+  if (before === undefined || after === undefined || before.median === 0) return '–';
+  const percent = Math.round(100 * (after.median / before.median - 1));
+  return `${percent > 0 ? '+' : ''}${percent}%${overlap(before, after) ? ' (within range)' : ''}`;
 }

@@ -1,5 +1,6 @@
-/** Names scenarios by the settings in which they differ. */
+/** Names scenarios by the settings in which they differ, and gives them their colours. */
 import { plural } from '../../../client/cli/output.ts';
+import type { Acks } from '../../../proto/model/acks.ts';
 import type { Scenario } from './result.ts';
 import { type Workload, type WorkloadName, workloads } from './workloads.ts';
 
@@ -7,6 +8,7 @@ type Setting = keyof typeof phrases;
 
 const phrases = {
   cluster: ({ cluster }: Scenario) => cluster,
+  network: ({ network }: Scenario) => network ?? 'no test network',
   workload: ({ workload }: Scenario) => workload,
   recordBytes: ({ recordBytes }: Scenario) =>
     recordBytes % 1024 === 0 ? `${recordBytes / 1024} KiB records` : `${recordBytes} B records`,
@@ -22,6 +24,18 @@ const phrases = {
 };
 
 export const settingNames = Object.keys(phrases) as Setting[];
+
+export const levelColors: Readonly<Record<Acks, number>> = {
+  none: 5,
+  leader: 1,
+  'semi-sync': 2,
+  all: 0,
+};
+
+/** Returns a scenario's colour: that of its acks level, unless all have the same level. */
+export function colorsFor(all: readonly Scenario[]): (scenario: Scenario) => number {
+  return (scenario) => (varies(all, 'acks') ? levelColors[scenario.acks] : all.indexOf(scenario));
+}
 
 export function phraseOf(scenario: Scenario, setting: Setting): string {
   return phrases[setting](scenario);
@@ -45,7 +59,7 @@ export function describeShared(all: readonly Scenario[]): string {
   return settingNames
     .filter((setting) => setting !== 'acks' && !varies(all, setting))
     .map((setting) => phrases[setting](first) + (setting === 'workload' ? ' workload' : ''))
-    .filter((phrase) => phrase !== 'no fault')
+    .filter((phrase) => phrase !== 'no fault' && phrase !== 'no test network')
     .join(', ');
 }
 

@@ -1,17 +1,23 @@
-/** The cluster that `highwater bench` starts for itself. */
+/** A cluster that a benchmark starts for itself, and may put at a distance or break. */
 import { rmSync } from 'node:fs';
 import { mkdir, mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CommandContext } from '../../../client/cli/command.ts';
-import { ProcessCluster, withoutSettings } from '../../testing/process-cluster.ts';
+import type { CliConnectOptions } from '../../../client/cli/connection.ts';
+import { Network, type NetworkPreset } from '../../../proto/model/network.ts';
+import { ProcessCluster, type ProcessClusterOptions } from '../../testing/process-cluster.ts';
 import { type DiskFacts, describeDisk } from './machine.ts';
 import type { Fault } from './result.ts';
 
 const readyTimeoutMs = 60_000;
 /** Shorter than the session timeout, so that the leader is not replaced. */
 const leaderPauseMs = 1_000;
+/**
+ * How long a leader that is cut off still serves its clients. One that dies at the same instant rarely
+ * loses anything, because it sends records to its followers before it acknowledges them.
+ */
+export const cutOffMs = 100;
 /** A slow follower answers well within the limits of the ISR and of its session. */
 const slowFollower = { pauseMs: 100, runMs: 50 };
 
@@ -25,34 +31,49 @@ export interface FaultRoles {
 
 export class LocalCluster implements AsyncDisposable {
   readonly disk: DiskFacts;
-  readonly #processes: ProcessCluster;
+  readonly processes: ProcessCluster;
 
   private constructor(processes: ProcessCluster, disk: DiskFacts) {
-    this.#processes = processes;
+    this.processes = processes;
     this.disk = disk;
     process.on('exit', this.#removeAtExit);
   }
 
-  static async start(context: CommandContext, nodes: number): Promise<LocalCluster> {
-    const { parent, disk } = await chooseDisk(context.option('data'));
+  /** Keeps its files in a new directory under `data`, or by default under the temporary one. */
+  static async start(
+    data: string | undefined,
+    options: ProcessClusterOptions,
+  ): Promise<LocalCluster> {
+    const { parent, disk } = await chooseDisk(data);
+    const directory = await mkdtemp(join(parent, 'highwater-bench-'));
     const processes = await ProcessCluster.start({
-      nodes,
-      directory: await mkdtemp(join(parent, 'highwater-bench-')),
-      // Repeated faults would count as flapping, and the cluster would route around those nodes.
-      settings: context.has('fault') ? { 'auto-degrade': 'off' } : {},
-      environment: withoutSettings(context.environment),
+      ...options,
+      directory,
       readyMs: readyTimeoutMs,
-      signal: context.signal,
     });
     return new LocalCluster(processes, disk);
   }
 
-  get brokers(): readonly string[] {
-    return this.#processes.brokers;
+  get connectOptions(): CliConnectOptions {
+    return { brokers: this.processes.brokers, clientId: 'highwater-cli', connectTimeoutMs: 30_000 };
   }
 
+  /** Changes the distances of the running nodes, which so stay warm from one network to the next. */
+  async useNetwork(preset: NetworkPreset): Promise<void> {
+    const { network, nodes } = this.processes;
+    const { routes } = new Network(preset, nodes.length);
+    network.restore(
+      network.routes.map(({ state }, at) => ({
+        ...state,
+        delayMs: routes[at]?.state.delayMs ?? 0,
+      })),
+    );
+    await network.sync();
+  }
+
+  /** The leader is node 1 or 2, which `remote-replica` puts next to each other. */
   rolesFor(controller: number | undefined, replicationFactor: number): FaultRoles {
-    const ids = this.#processes.nodes.map(({ id }) => id);
+    const ids = this.processes.nodes.map(({ id }) => id);
     const replicas = ids.sort((a, b) => Number(a === controller) - Number(b === controller));
     const [leader = 1, follower = 2] = replicas;
     return { leader, follower, replicas: replicas.slice(0, replicationFactor) };
@@ -60,11 +81,12 @@ export class LocalCluster implements AsyncDisposable {
 
   /** Resolves when the fault is over. Only a slow follower lasts for `durationMs`. */
   async inject(fault: Fault, { leader, follower }: FaultRoles, durationMs: number): Promise<void> {
-    if (fault === 'kill-leader') await this.#processes.node(leader).kill('SIGKILL');
+    if (fault === 'kill-leader') await this.processes.node(leader).kill('SIGKILL');
+    if (fault === 'cut-off') await this.#cutOff(leader);
     if (fault === 'pause-leader') await this.#pause(leader, leaderPauseMs);
     if (fault !== 'slow-follower') return;
     const endMs = performance.now() + durationMs;
-    while (performance.now() < endMs && this.#processes.node(follower).isRunning) {
+    while (performance.now() < endMs && this.processes.node(follower).isRunning) {
       await this.#pause(follower, slowFollower.pauseMs);
       await sleep(slowFollower.runMs);
     }
@@ -72,26 +94,37 @@ export class LocalCluster implements AsyncDisposable {
 
   /** Restarts what was killed, and waits until every node is ready. */
   async recover(): Promise<void> {
-    const { nodes } = this.#processes;
+    const { nodes } = this.processes;
     for (const node of nodes) if (!node.isRunning) node.start();
     await Promise.all(nodes.map((node) => node.ready(readyTimeoutMs)));
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#processes.stop();
+    await this.processes.stop();
     process.off('exit', this.#removeAtExit);
   }
 
+  /** Unlike a mere kill, it drops the bytes that the node has sent but that have not arrived. */
+  async #cutOff(id: number): Promise<void> {
+    const { network } = this.processes;
+    network.cutBoth(id, 'nodes');
+    await network.sync();
+    await sleep(cutOffMs);
+    await this.processes.node(id).kill('SIGKILL');
+    network.reset(id, 'nodes');
+    network.healAll();
+  }
+
   async #pause(id: number, ms: number): Promise<void> {
-    this.#processes.node(id).pause();
+    this.processes.node(id).pause();
     await sleep(ms);
-    this.#processes.node(id).resume();
+    this.processes.node(id).resume();
   }
 
   /** For a second Ctrl-C, which skips the orderly stop. */
   readonly #removeAtExit = (): void => {
-    for (const node of this.#processes.nodes) void node.close('SIGKILL');
-    rmSync(this.#processes.directory, { recursive: true, force: true, maxRetries: 5 });
+    for (const node of this.processes.nodes) void node.close('SIGKILL');
+    rmSync(this.processes.directory, { recursive: true, force: true, maxRetries: 5 });
   };
 }
 

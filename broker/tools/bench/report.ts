@@ -1,26 +1,27 @@
-/** Renders one result, or two side by side, as a self-contained HTML page. */
-import { accessSync, constants, existsSync, statSync } from 'node:fs';
+/** Prints a result, and renders it as a self-contained HTML page. */
+import { accessSync, constants, existsSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { UsageError } from '../../../client/cli/command.ts';
+import { type CommandContext, exitCodes, UsageError } from '../../../client/cli/command.ts';
 import { plural } from '../../../client/cli/output.ts';
 import { chartSvg } from '../../../client/cli/report/chart.ts';
 import { formatFigure } from '../../../client/cli/report/figures.ts';
 import { htmlPage, htmlTable, textElement } from '../../../client/cli/report/page.ts';
+import { faultCharts, sweepCharts } from './charts.ts';
+import { concludeSearch, searchChart, searchTable } from './find-max.ts';
+import { type BenchResult, scenarioRows } from './result.ts';
 import {
-  type ChartRow,
-  chartRows,
-  faultTimeline,
-  latencyChart,
-  loadChart,
-  runTimeline,
-  throughputChart,
-} from './charts.ts';
-import { varies } from './labels.ts';
-import { type BenchResult, type ClusterFacts, samplesOf } from './result.ts';
-import { describeRun, type NamedResult, scenariosOf, type Table } from './table.ts';
+  figureTable,
+  formatTable,
+  medianColumn,
+  sweepTable,
+  type Table,
+  tableOf,
+} from './table.ts';
+import { concludeTradeOff, tradeOffLegend, tradeOffPanels, tradeOffTable } from './trade-off.ts';
 
 /** For three replicas with a min ISR of 2. docs/guarantees.md has the general rules. */
 const risks = [
+  ['none', 'It never is.', 'Anything goes wrong, and the producer does not learn of it.'],
   [
     'leader',
     'The leader has stored it.',
@@ -38,8 +39,18 @@ const risks = [
   ],
 ];
 
+/** What differs between the kinds of result. */
+interface View {
+  readonly title: string;
+  readonly conclusion: readonly string[];
+  /** HTML. */
+  readonly picture: readonly string[];
+  readonly table: Table;
+}
+
 /** Fails before a run instead of after it, and leaves no empty file behind. */
-export function checkReportPath(path: string): void {
+export function checkReportPath(path: string | undefined): void {
+  if (path === undefined) return;
   if (path === '' || statSync(path, { throwIfNoEntry: false })?.isDirectory())
     throw new UsageError(`--report "${path}": expected the name of a file`);
   if (!existsSync(dirname(path)))
@@ -47,31 +58,106 @@ export function checkReportPath(path: string): void {
   accessSync(existsSync(path) ? path : dirname(path), constants.W_OK);
 }
 
-export function reportPage(
-  results: readonly NamedResult[],
-  table: Table,
-  notes: readonly string[] = [],
-): string {
-  const rows = chartRows(results);
-  const title = chooseTitle(results);
-  const named = ({ name }: NamedResult, text: string): string => (name ? `${name}: ${text}` : text);
-  const notices = (texts: (result: BenchResult) => readonly string[], className: string) =>
-    results.flatMap((run) =>
-      texts(run.result).map((text) => textElement('p', named(run, text), className)),
-    );
+/** Prints the result, writes `--report`, and returns the exit code. */
+export async function presentResult(context: CommandContext, result: BenchResult): Promise<number> {
+  const { output } = context;
+  const { table, conclusion } = viewOf(result);
+  if (output.isJson) await output.write(`${JSON.stringify({ ...result, conclusion })}\n`);
+  const parts = [result.conditions['Load'], formatTable(table), conclusion.join('\n')];
+  if (result.rows.length > 0) output.print(`\n${parts.filter(Boolean).join('\n\n')}\n`);
+  for (const warning of result.warnings) output.note(`Warning: ${warning}`);
+  for (const error of result.errors) output.note(`The run is invalid: ${error}`);
+  writeReport(context, () => reportPage(result));
+  return result.valid ? exitCodes.ok : exitCodes.checkFailed;
+}
+
+export function writeReport(context: CommandContext, render: () => string): void {
+  const path = context.option('report');
+  if (path === undefined) return;
+  writeFileSync(path, render());
+  context.output.note(`Wrote the report to ${path}`);
+}
+
+function viewOf(result: BenchResult): View {
+  if (result.name === 'trade-off') {
+    const panels = `<div class="panels">${tradeOffPanels(result).map(chartSvg).join('')}</div>`;
+    return {
+      title: 'What each acks level buys and costs',
+      conclusion: concludeTradeOff(result),
+      picture: [panels, textElement('p', tradeOffLegend(result).join(' '), 'dim small')],
+      table: tradeOffTable(result),
+    };
+  }
+  if (result.name === 'find-max')
+    return {
+      title: 'The highest rate that meets a latency limit',
+      conclusion: concludeSearch(result),
+      picture: [chartSvg(searchChart(result))],
+      table: searchTable(result),
+    };
+  const rows = scenarioRows(result);
+  const picture = [...sweepCharts(rows), ...faultCharts(rows)].map(chartSvg);
+  const table = rows.length > 0 ? sweepTable(result) : figureTable(result);
+  return { title: 'Benchmark results', conclusion: [], picture, table };
+}
+
+export function reportPage(result: BenchResult): string {
+  const { title, conclusion, picture, table } = viewOf(result);
+  const lead = result.name === 'trade-off' ? 2 : conclusion.length;
   return htmlPage(`Highwater: ${title}`, [
     textElement('h1', title),
-    ...notices((result) => [describeRun(result)], 'dim'),
-    ...notices(
-      ({ errors }) => errors.map((error) => `This run is invalid. ${error}`),
-      'notice bad',
+    ...result.errors.map((error) =>
+      textElement('p', `This run is invalid. ${error}`, 'notice bad'),
     ),
-    ...notices(({ warnings }) => warnings, 'notice'),
+    ...conclusion.slice(0, lead).map((sentence) => textElement('p', sentence, 'lead')),
+    ...picture,
+    ...conclusion.slice(lead).map((sentence) => textElement('p', sentence, 'small')),
+    textElement('h2', 'Figures'),
+    ...result.warnings.map((warning) => textElement('p', warning, 'notice')),
+    textElement('p', result.conditions['Load'] ?? '', 'dim'),
+    alignedTable(table),
+    ...(result.name === 'find-max' ? [] : latencySection(result)),
+    ...(scenarioRows(result).length > 0 ? riskSection() : []),
+    ...setUpSection(result, 'Machine and settings'),
+  ]);
+}
+
+export function comparisonPage(
+  results: Readonly<Record<string, BenchResult>>,
+  table: Table,
+  notes: readonly string[],
+): string {
+  const title = 'Two benchmark runs compared';
+  return htmlPage(`Highwater: ${title}`, [
+    textElement('h1', title),
     ...notes.map((note) => textElement('p', note, 'notice')),
-    figureTable(table),
-    ...throughputSection(rows),
-    ...latencySection(rows),
-    ...timelineSection(rows),
+    alignedTable(table),
+    ...Object.entries(results).flatMap(([name, result]) => setUpSection(result, `Run ${name}`)),
+  ]);
+}
+
+function latencySection(result: BenchResult): string[] {
+  const rows = scenarioRows(result).filter(({ summary }) => summary['e2e_max_ms'] !== undefined);
+  const table = (heading: string, kind: string): string => {
+    const columns = ['p50', 'p90', 'p99', 'p999', 'max'].map((name) =>
+      medianColumn(name.replace('999', '99.9'), `${kind}_${name}_ms`),
+    );
+    return alignedTable(tableOf(heading, rows, columns));
+  };
+  if (rows.length === 0) return [];
+  return [
+    textElement('h2', 'Latency'),
+    textElement(
+      'p',
+      'Records are sent on a fixed schedule, and each is timed from when it was due, so a stall counts for every record that it delays. Consumers see a record only once every in-sync replica has it, so a weaker level shortens the acknowledgement but not the time from end to end. A percentile is shown only if at least ten records of a round lie beyond it.',
+    ),
+    table('Acknowledgement (ms)', 'ack'),
+    table('End to end (ms)', 'e2e'),
+  ];
+}
+
+function riskSection(): string[] {
+  return [
     textElement('h2', 'What each level can lose'),
     htmlTable(
       ['Level', 'A write is acknowledged once', 'With three replicas, it can be lost if'],
@@ -81,129 +167,31 @@ export function reportPage(
       'p',
       'When flushed, "stored" means on the disk. Otherwise it means in the page cache, so a power loss counts as lost storage, and one on every node can lose records at any level.',
     ),
-    ...results.flatMap((run) => [
-      textElement('h2', named(run, 'Machine and settings')),
-      htmlTable(
-        [],
-        describeSetUp(run.result).map((cells) => ({ cells })),
-      ),
-    ]),
-  ]);
-}
-
-function chooseTitle(results: readonly NamedResult[]): string {
-  if (results.length > 1) return 'Two benchmark runs compared';
-  const scenarios = scenariosOf(results.map(({ result }) => result));
-  return varies(scenarios, 'acks') ? 'What each acks level costs' : 'Benchmark results';
-}
-
-function throughputSection(rows: readonly ChartRow[]): string[] {
-  const fullSpeed = rows.filter(({ scenario }) => scenario.rate === undefined);
-  if (fullSpeed.length === 0) return [];
-  const hasSizes = varies(
-    fullSpeed.map(({ scenario }) => scenario),
-    'recordBytes',
-  );
-  const units = hasSizes ? (['Records', 'MB'] as const) : (['Records'] as const);
-  return [
-    textElement('h2', 'Throughput'),
-    ...units.map((unit) => chartSvg(throughputChart(fullSpeed, unit))),
   ];
 }
 
-function latencySection(rows: readonly ChartRow[]): string[] {
-  const loaded = rows.filter((row) => samplesOf(row, 'load').length > 0);
+function setUpSection({ machine, conditions, ...run }: BenchResult, heading: string): string[] {
+  const { cores, cpu, memoryGB, kernel, fdatasyncMs, node, checksums } = machine;
+  const facts = Object.entries({
+    Machine: `${plural(cores, 'core')} (${cpu}), ${memoryGB} GB of memory, ${kernel}`,
+    ...(fdatasyncMs !== undefined && { Disk: `A flush of 4 KiB takes ${fdatasyncMs} ms` }),
+    Software: `Highwater ${run.version}, Node ${node}, checksums by ${checksums}`,
+    ...conditions,
+    Run: `Started at ${run.startedAt}, and took ${formatFigure(run.seconds)} s`,
+  });
   return [
-    textElement('h2', 'Latency'),
-    textElement(
-      'p',
-      'Records are sent on a fixed schedule, and each is timed from when it was due, so a stall counts for every record that it delays. Consumers see a record only once every in-sync replica has it, so a weaker level shortens the acknowledgement but not the time from end to end.',
+    textElement('h2', heading),
+    htmlTable(
+      [],
+      facts.map((cells) => ({ cells })),
     ),
-    chartSvg(latencyChart(rows, 'p50')),
-    chartSvg(latencyChart(rows, 'p99')),
-    percentileTable(rows, 'Acknowledgement (ms)', 'ack'),
-    percentileTable(rows, 'End to end (ms)', 'endToEnd'),
-    ...(loaded.length === 0
-      ? []
-      : [
-          textElement('h2', 'Latency against offered load'),
-          chartSvg(loadChart(loaded, 'p50')),
-          chartSvg(loadChart(loaded, 'p99')),
-        ]),
   ];
 }
 
-/** Leaves out the 99.9th percentile unless every round timed enough records to have one. */
-function percentileTable(
-  rows: readonly ChartRow[],
-  heading: string,
-  name: 'ack' | 'endToEnd',
-): string {
-  const hasEnough = rows.every(({ summary }) => (summary[name]?.count ?? 0) >= 1_000);
-  const columns = [
-    'p50',
-    'p90',
-    'p99',
-    ...(hasEnough ? ['p999' as const] : []),
-    'max',
-    'count',
-  ] as const;
-  const headings: Record<string, string> = { p999: 'p99.9', count: 'records per round' };
-  return figureTable({
-    header: [heading, ...columns.map((column) => headings[column] ?? column)],
-    rows: rows.map(({ label, summary }) => [
-      label,
-      ...columns.map((at) => formatFigure(summary[name]?.[at])),
-    ]),
-  });
-}
-
-function timelineSection(rows: readonly ChartRow[]): string[] {
-  const charts = Array.from(new Set(rows.map(({ scenario }) => scenario.fault)), (fault) => {
-    const affected = rows.filter(({ scenario }) => scenario.fault === fault);
-    return fault === 'none' ? runTimeline(affected) : faultTimeline(affected, fault);
-  });
-  return [textElement('h2', 'Timeline'), ...charts.map(chartSvg)];
-}
-
-function figureTable({ header, rows }: Table): string {
+function alignedTable({ header, rows }: Table): string {
   return htmlTable(
     header,
     rows.map((cells) => ({ cells })),
     (column) => column > 0,
   );
-}
-
-function describeSetUp({ machine, settings, clusters, ...run }: BenchResult): string[][] {
-  const { cores, cpu, memoryGB, kernel, fdatasyncMs } = machine;
-  const { rounds, durationMs, warmUpMs, generators, maxDiskBytes, topic } = settings;
-  return [
-    ['Machine', `${plural(cores, 'core')} (${cpu}), ${memoryGB} GB of memory, ${kernel}`],
-    ...(fdatasyncMs === undefined ? [] : [['Disk', `A flush of 4 KiB takes ${fdatasyncMs} ms`]]),
-    [
-      'Software',
-      `Highwater ${run.version}, Node ${machine.node}, checksums by ${machine.checksums}`,
-    ],
-    ...clusters.map((cluster) => [cluster.name, describeCluster(cluster)]),
-    ['Load', `${plural(generators, 'writing process', 'writing processes')} and 1 reading process`],
-    ['Topics', topic === undefined ? 'A new one for each sample' : `The existing topic ${topic}`],
-    [
-      'Samples',
-      `${plural(rounds, 'round')} after ${warmUpMs / 1_000} s of warm-up. Each sample lasts ${durationMs / 1_000} s or stores ${Math.round(maxDiskBytes / 2 ** 20)} MiB, and is read back.`,
-    ],
-    ['Run', `Started at ${run.startedAt}, and took ${formatFigure(run.seconds)} s`],
-  ];
-}
-
-function describeCluster({
-  brokerCount,
-  brokers,
-  protocol,
-  isStartedByBench,
-}: ClusterFacts): string {
-  const place = isStartedByBench
-    ? 'started for this run, sharing the cores and the disk with the load'
-    : `at ${brokers.join(', ')}`;
-  const client = protocol === 'grpc' ? 'the TypeScript client' : "the command's own Kafka client";
-  return `${plural(brokerCount, 'broker')} ${place}, reached with ${client}`;
 }

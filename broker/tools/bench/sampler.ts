@@ -7,42 +7,37 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { LoadGenerator } from '../../../client/cli/load/generator.ts';
 import { LatencyHistogram } from '../../../client/cli/load/latency-histogram.ts';
 import { sharedNow } from '../../../client/cli/load/open-loop.ts';
-import type { ReadResult } from '../../../client/cli/load/read-load.ts';
+import type { ReadLoad, ReadResult } from '../../../client/cli/load/read-load.ts';
 import { addTallies, type Tally, tallyMismatch } from '../../../client/cli/load/records.ts';
-import {
-  intervalMs,
-  type WriteLoad,
-  type WriteResult,
-} from '../../../client/cli/load/write-load.ts';
+import type { WriteLoad, WriteResult } from '../../../client/cli/load/write-load.ts';
 import type { Client } from '../../../client/index.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { BenchCluster } from './clusters.ts';
 import type { FaultRoles, LocalCluster } from './local-cluster.ts';
-import type { RunSettings, Sample, Scenario } from './result.ts';
+import type { RunSettings } from './plan.ts';
+import type { Figures, Scenario } from './result.ts';
 
 export interface SamplerOptions {
   readonly cluster: BenchCluster;
-  readonly settings: RunSettings;
-  /** When the run began, in `sharedNow` time. */
-  readonly startMs: number;
+  readonly settings: Pick<RunSettings, 'generators' | 'topic'>;
+  /** Node's options for the generators. */
+  readonly flags?: readonly string[];
   /** For faults, and for the offsets of a named topic. Both concern only the Highwater cluster. */
   readonly client: Client;
   readonly local: LocalCluster | undefined;
 }
 
 export interface SampleRequest {
-  readonly kind: Sample['kind'];
   /** Records per second. Without it, the load runs at full speed. */
   readonly rate?: number | undefined;
   readonly durationMs: number;
   /** The most that the sample may store, over all replicas. */
   readonly maxDiskBytes: number;
-}
-
-export interface SampleOutcome {
-  readonly sample: Sample;
-  /** Why the sample is invalid. */
-  readonly error: string | undefined;
+  /** Reads as a group consumer that iterates over records, instead of over batches. */
+  readonly readsInGroup?: boolean;
+  /** Runs once the topic and the producers are ready, and once the load has ended. */
+  readonly onReady?: (topic: string) => Promise<unknown>;
+  readonly onWritten?: (first: WriteResult) => unknown;
 }
 
 /** The topic of a sample, and where its records start. */
@@ -77,8 +72,8 @@ export class Sampler {
   #isClosed = false;
 
   constructor(options: SamplerOptions) {
-    const { cluster, settings } = options;
-    const start = (): LoadGenerator => new LoadGenerator(cluster.connection);
+    const { cluster, settings, flags } = options;
+    const start = (): LoadGenerator => new LoadGenerator(cluster.connection, flags);
     this.#options = options;
     this.#writers = Array.from({ length: settings.generators }, start);
     this.#reader = start();
@@ -92,14 +87,15 @@ export class Sampler {
     await this.#prepare(resident, await this.#openTarget(resident));
   }
 
-  /** After an invalid sample, loads may still be running, and only `close` may be called. */
-  async take(scenario: Scenario, request: SampleRequest): Promise<SampleOutcome> {
+  /** Rejects if the sample is invalid. Loads may then still be running, and only `close` may be called. */
+  async take(scenario: Scenario, request: SampleRequest): Promise<Figures> {
+    const { local } = this.#options;
+    if (scenario.network !== undefined) await local?.useNetwork(scenario.network);
     const target = await this.#openTarget(scenario);
-    const outcome = await this.#measure(scenario, request, target);
-    if (outcome.error !== undefined) return outcome;
-    if (target.roles !== undefined) await this.#options.local?.recover();
+    const figures = await this.#measure(scenario, request, target);
     if (this.#topics.has(target.topic)) await this.#deleteTopic(target.topic);
-    return outcome;
+    if (scenario.fault !== 'none') await local?.recover();
+    return figures;
   }
 
   /** Stops the generators and deletes the topics. Returns those that it could not delete. */
@@ -120,13 +116,10 @@ export class Sampler {
       );
       return { topic: settings.topic, offsets: new Map(ends) };
     }
-    const roles =
-      scenario.fault === 'none'
-        ? undefined
-        : local?.rolesFor(
-            (await client.admin.describeCluster()).controller,
-            scenario.replicationFactor,
-          );
+    const hasFault = scenario.fault !== 'none';
+    const controller = hasFault ? (await client.admin.describeCluster()).controller : undefined;
+    const isPinned = hasFault || scenario.network !== undefined;
+    const roles = isPinned ? local?.rolesFor(controller, scenario.replicationFactor) : undefined;
     if (this.#isClosed) throw new HighwaterError('CANCELLED', 'the benchmark was stopped');
     const topic = `${this.#prefix}-${this.#topicCount++}`;
     const creation = cluster.createTopic(topic, scenario, roles?.replicas);
@@ -155,64 +148,61 @@ export class Sampler {
     );
   }
 
-  async #measure(
-    scenario: Scenario,
-    request: SampleRequest,
-    target: Target,
-  ): Promise<SampleOutcome> {
+  async #measure(scenario: Scenario, request: SampleRequest, target: Target): Promise<Figures> {
+    const { cluster } = this.#options;
     await this.#prepare(scenario, target);
-    const before = await this.#options.cluster.describeReplicas(target.topic);
+    const before = await cluster.describeReplicas(target.topic);
+    await request.onReady?.(target.topic);
     const writers = this.#writers;
     const load = planLoad(scenario, request, writers.length);
+    const isTimed = load.kind === 'fixed-rate';
+    const plannedMs = isTimed ? (1_000 * load.count) / load.recordsPerSecond : request.durationMs;
+    const read = (end: Pick<ReadLoad, 'count' | 'isFollowing' | 'follow'>) =>
+      this.#reader.read({
+        ...end,
+        ...{ topic: target.topic, offsets: target.offsets, compression: scenario.compression },
+        ...{
+          tag: this.#tag,
+          idleMs: readIdleMs,
+          ...(request.readsInGroup && { group: target.topic }),
+        },
+      });
     const startMs = sharedNow() + startDelayMs;
-    const plannedMs = load.kind === 'fixed-rate' ? (1_000 * load.count) / load.recordsPerSecond : 0;
-    const writing = Promise.all(writers.map((writer) => writer.write({ ...load, startMs })));
+    const settles = mayLose(scenario) || scenario.fault === 'cut-off';
+    const expectsLoss = mayLose(scenario) && scenario.acks === 'leader';
+    const writing = Promise.all(
+      writers.map((writer) => writer.write({ ...load, startMs, settles, expectsLoss })),
+    );
     const alongside = Promise.all([
-      load.kind === 'fixed-rate'
-        ? this.#read(scenario, target, load.count * writers.length, true)
-        : undefined,
+      isTimed ? read({ count: load.count * writers.length, isFollowing: true }) : undefined,
       this.#injectFault(scenario, target, startMs, plannedMs),
     ]);
     const writes = await Promise.race([writing, alongside.then(() => writing)]);
-    const sample: Sample = {
-      kind: request.kind,
-      startSecond: (startMs - this.#options.startMs) / 1_000,
-      offeredPerSecond: request.rate,
-      ...writeFigures(writes, plannedMs / 1_000),
-      readerBusyShare: 0,
-      lost: 0,
-    };
     const failure = writes.find(({ error }) => error !== undefined)?.error;
-    if (failure !== undefined) return { sample, error: `a send failed: ${failure}` };
+    if (failure !== undefined) throw new Error(`a send failed: ${failure}`);
+    if (writes[0] !== undefined) await request.onWritten?.(writes[0]);
 
-    if (load.kind === 'fixed-rate') await this.#reader.endFollowing();
-    const [followed, faultSeconds] = await alongside;
+    if (isTimed) await this.#reader.endFollowing();
+    const [followed, faultTimes] = await alongside;
     const written = addTallies(writes.map(({ tally }) => tally));
-    const { tally, seconds, busyShare } =
-      followed ?? (await this.#read(scenario, target, written.records, false));
-    const after = await this.#options.cluster.describeReplicas(target.topic);
+    const readBack =
+      followed ??
+      (await read(settles ? { count: Infinity, follow: false } : { count: written.records }));
+    const mismatch = checkReadBack(scenario, written, readBack.tally);
+    if (mismatch !== undefined) throw new Error(mismatch);
+    const after = await cluster.describeReplicas(target.topic);
+    const seconds = Math.max(isTimed ? plannedMs / 1_000 : 0, ...writes.map((at) => at.seconds));
+    const transfer = { scenario, writes, read: readBack, seconds };
     return {
-      sample: {
-        ...sample,
-        readPerSecond: followed || seconds < minReadSeconds ? undefined : tally.records / seconds,
-        endToEnd: followed && LatencyHistogram.merge([followed.latencies]).percentiles(),
-        readerBusyShare: busyShare,
-        lost: Math.max(0, written.records - tally.records),
-        isDisturbed: !after.isInSync || after.leaders.join() !== before.leaders.join(),
-        faultSeconds,
-      },
-      error: checkReadBack(scenario, written, tally),
+      ...(request.rate === undefined
+        ? speedFigures(transfer)
+        : latencyFigures(transfer, request.rate)),
+      ...faultTimes,
+      records: written.records,
+      seconds,
+      lost: written.records - readBack.tally.records,
+      disturbed: Number(!after.isInSync || after.leaders.join() !== before.leaders.join()),
     };
-  }
-
-  #read(
-    { compression }: Scenario,
-    { topic, offsets }: Target,
-    count: number,
-    isFollowing: boolean,
-  ): Promise<ReadResult> {
-    const end = { count, isFollowing, idleMs: readIdleMs };
-    return this.#reader.read({ topic, offsets, compression, tag: this.#tag, ...end });
   }
 
   /** Injects the scenario's fault a third of the way into the load. */
@@ -221,13 +211,13 @@ export class Sampler {
     { roles }: Target,
     startMs: number,
     plannedMs: number,
-  ): Promise<Sample['faultSeconds']> {
-    if (roles === undefined) return undefined;
+  ): Promise<Figures> {
+    if (fault === 'none' || roles === undefined) return {};
     await sleep(startMs + plannedMs / 3 - sharedNow(), undefined, { ref: false });
     const second = (): number => (sharedNow() - startMs) / 1_000;
     const from = second();
     await this.#options.local?.inject(fault, roles, plannedMs / 3);
-    return [from, second()];
+    return { fault_from_s: from, fault_to_s: second() };
   }
 }
 
@@ -254,36 +244,58 @@ function planLoad(
   return { kind: 'full-speed', count: maxCount, durationMs, recordsPerSend, sendsInFlight };
 }
 
-/** A fixed-rate load takes at least `plannedSeconds`, even if its last record is acknowledged sooner. */
-function writeFigures(writes: readonly WriteResult[], plannedSeconds: number) {
-  const { records } = addTallies(writes.map(({ tally }) => tally));
-  const seconds = Math.max(plannedSeconds, ...writes.map((write) => write.seconds));
-  const length = Math.max(...writes.map(({ timeline }) => timeline.length));
-  const intervals = Array.from({ length }, (_, at) =>
-    writes.flatMap((write) => write.timeline[at] ?? []),
-  );
+interface Transfer {
+  readonly scenario: Scenario;
+  readonly writes: readonly WriteResult[];
+  readonly read: ReadResult;
+  /** A fixed-rate load takes its planned time, even if its last record is acknowledged sooner. */
+  readonly seconds: number;
+}
+
+/** Counts the records that arrived, which without acknowledgements may be fewer than were sent. */
+function speedFigures({ scenario, writes, read, seconds }: Transfer): Figures {
+  const megabytes = (read.tally.records * scenario.recordBytes) / 1e6;
   return {
-    records,
-    seconds,
-    recordsPerSecond: records === 0 ? 0 : records / seconds,
-    ack: LatencyHistogram.merge(writes.map(({ latencies }) => latencies)).percentiles(),
-    writerBusyShare: Math.max(...writes.map(({ busyShare }) => busyShare)),
-    timeline: {
-      intervalMs,
-      records: intervals.map((parts) => parts.reduce((sum, part) => sum + part.records, 0)),
-      maxAckMs: intervals.map((parts) =>
-        Number(Math.max(0, ...parts.map((part) => part.maxLatencyMs)).toPrecision(3)),
-      ),
-    },
+    per_s: read.tally.records / seconds,
+    MB_per_s: megabytes / seconds,
+    writer_busy_share: Math.max(...writes.map(({ busyShare }) => busyShare)),
+    ...(read.seconds >= minReadSeconds && {
+      read_MB_per_s: megabytes / read.seconds,
+      reader_busy_share: read.busyShare,
+    }),
   };
 }
 
-/** Losing records with their leader is what `acks=leader` allows, and what that fault is there to show. */
+function latencyFigures({ scenario, writes, read, seconds }: Transfer, rate: number): Figures {
+  const percentiles = (kind: string, parts: readonly Float64Array[]): Figures => {
+    const found = Object.entries(LatencyHistogram.merge(parts).percentiles());
+    return Object.fromEntries(found.map(([name, ms]) => [`${kind}_${name}_ms`, ms]));
+  };
+  return {
+    offered_per_s: rate,
+    achieved_per_s: read.tally.records / seconds,
+    ...(scenario.acks !== 'none' &&
+      percentiles(
+        'ack',
+        writes.map(({ latencies }) => latencies),
+      )),
+    ...percentiles('e2e', [read.latencies]),
+    timed_writer_busy_share: Math.max(...writes.map(({ busyShare }) => busyShare)),
+    timed_reader_busy_share: read.busyShare,
+  };
+}
+
+/** Losing records with their leader is what `acks=leader` allows, and what those faults are there to show. */
+function mayLose({ acks, fault }: Pick<Scenario, 'acks' | 'fault'>): boolean {
+  return acks === 'none' || (acks === 'leader' && (fault === 'kill-leader' || fault === 'cut-off'));
+}
+
 export function checkReadBack(
-  { acks, fault }: Pick<Scenario, 'acks' | 'fault'>,
+  scenario: Pick<Scenario, 'acks' | 'fault'>,
   written: Tally,
   read: Tally,
 ): string | undefined {
-  const mayLose = acks === 'leader' && fault === 'kill-leader';
-  return mayLose && read.records < written.records ? undefined : tallyMismatch(written, read);
+  return mayLose(scenario) && read.records < written.records
+    ? undefined
+    : tallyMismatch(written, read);
 }

@@ -1,18 +1,14 @@
 /** Finds or starts the clusters of a run, and fits the plan to them. */
 import { type CommandContext, UsageError } from '../../../client/cli/command.ts';
-import {
-  type CliConnectOptions,
-  connectOptions,
-  hasBrokers,
-} from '../../../client/cli/connection.ts';
+import { connectOptions, hasBrokers } from '../../../client/cli/connection.ts';
 import { plural } from '../../../client/cli/output.ts';
 import { type Client, connect } from '../../../client/index.ts';
-import { HighwaterError } from '../../../proto/model/errors.ts';
 import { loadCompression } from '../../../proto/records/compression/codecs.ts';
+import { withoutSettings } from '../../testing/process-cluster.ts';
 import { type BenchCluster, highwaterCluster } from './clusters.ts';
 import { LocalCluster } from './local-cluster.ts';
-import type { Plan } from './plan.ts';
-import type { RunSettings, Scenario } from './result.ts';
+import type { Plan, RunSettings } from './plan.ts';
+import type { Scenario } from './result.ts';
 
 export interface SetUp {
   /** Highwater comes first. */
@@ -25,8 +21,14 @@ export interface SetUp {
 }
 
 const defaultReplicas = 3;
-/** A cluster on this machine's default port answers at once, or is not there. */
-const probeTimeoutMs = 1_500;
+
+/** Says how the user has named the Highwater cluster, if at all. */
+export function findNamedCluster(context: CommandContext): string | undefined {
+  if (context.has('own-cluster') || context.has('data')) return undefined;
+  const option = ['brokers', 'profile', 'topic'].find((name) => context.has(name));
+  if (option !== undefined) return `--${option}`;
+  return hasBrokers(context) ? 'HIGHWATER_BROKERS or the default profile' : undefined;
+}
 
 /** Calls `run`, and then stops whatever was started for it. */
 export async function withSetUp<Result>(
@@ -36,13 +38,11 @@ export async function withSetUp<Result>(
   run: (setUp: SetUp) => Promise<Result>,
 ): Promise<Result> {
   for (const { compression } of plan.scenarios) await loadCompression(compression);
-  const running = await findRunning(context);
-  const nodes = Math.max(defaultReplicas, ...plan.scenarios.map((at) => at.replicationFactor ?? 0));
-  if (running === undefined)
-    context.output.note(`Starting a cluster of ${nodes} nodes for this run`);
-  await using local = running ? undefined : await LocalCluster.start(context, nodes);
-  const options = running?.options ?? localOptions(local?.brokers ?? []);
-  await using client = running?.client ?? (await connect({ ...options, signal: context.signal }));
+  const isNamed = findNamedCluster(context) !== undefined;
+  await using local = isNamed ? undefined : await startLocal(context, plan);
+  const options = local?.connectOptions ?? (await connectOptions(context));
+  if (isNamed) context.output.note(`Measuring the cluster at ${options.brokers.join(',')}`);
+  await using client = await connect({ ...options, signal: context.signal });
   const ours = await highwaterCluster(client, options, {
     protocol: peer === undefined ? 'grpc' : 'kafka',
     isStartedByBench: local !== undefined,
@@ -61,28 +61,21 @@ export async function withSetUp<Result>(
   });
 }
 
-function localOptions(brokers: readonly string[]): CliConnectOptions {
-  return { brokers, clientId: 'highwater-cli', connectTimeoutMs: 30_000 };
-}
-
-/** Connects to the cluster that the user has named, or else to the default address if it answers. */
-async function findRunning(
-  context: CommandContext,
-): Promise<{ readonly client: Client; readonly options: CliConnectOptions } | undefined> {
-  if (['own-cluster', 'data', 'fault'].some((name) => context.has(name))) return undefined;
-  const options = await connectOptions(context);
-  const isRequired = hasBrokers(context) || context.has('topic');
-  const connectTimeoutMs = isRequired ? options.connectTimeoutMs : probeTimeoutMs;
-  const address = options.brokers.join(',');
-  try {
-    const client = await connect({ ...options, connectTimeoutMs, signal: context.signal });
-    context.output.note(`Measuring the cluster at ${address}`);
-    return { client, options };
-  } catch (caught) {
-    if (isRequired || HighwaterError.from(caught).code !== 'CONNECTION_LOST') throw caught;
-    context.output.note(`No Highwater cluster is running at ${address}`);
-    return undefined;
-  }
+function startLocal(context: CommandContext, { scenarios }: Plan): Promise<LocalCluster> {
+  const nodes = Math.max(defaultReplicas, ...scenarios.map((at) => at.replicationFactor ?? 0));
+  const isDisturbed = scenarios.some(({ fault, network }) => fault !== 'none' || network);
+  const hasRemoteClient = scenarios.some(({ network }) => network === 'remote-client');
+  context.output.note(`Starting a cluster of ${nodes} nodes for this run`);
+  return LocalCluster.start(context.option('data'), {
+    nodes,
+    environment: withoutSettings(context.environment),
+    signal: context.signal,
+    // Repeated faults would count as flapping, and the cluster would route around those nodes.
+    ...(isDisturbed && {
+      settings: { 'auto-degrade': 'off' },
+      network: hasRemoteClient ? 'remote-client' : 'local',
+    }),
+  });
 }
 
 /** Repeats each scenario for every cluster that has its acks level. */

@@ -1,70 +1,68 @@
-/** The main table of one or two results, as text cells for the terminal and for the report. */
+/** Tables of text, for the terminal and for the report. */
 import { formatFigure } from '../../../client/cli/report/figures.ts';
-import { describeShared, labelsFor } from './labels.ts';
-import type { BenchResult, Scenario, Spread, Summary } from './result.ts';
+import { type BenchResult, type Row, type Spread, scenarioRows, totalOf } from './result.ts';
 
 export interface Table {
   readonly header: readonly string[];
   readonly rows: readonly (readonly string[])[];
 }
 
-/** A result, with the name that tells it from another. */
-export interface NamedResult {
-  readonly name: string;
-  readonly result: BenchResult;
+type Column = readonly [heading: string, cell: (row: Row) => string];
+
+export function medianColumn(heading: string, figure: string): Column {
+  return [heading, ({ summary }) => formatFigure(summary[figure]?.median)];
 }
 
-type Column = readonly [heading: string, cell: (summary: Summary) => string];
-
-export function scenariosOf(results: readonly BenchResult[]): Scenario[] {
-  return results.flatMap(({ rows }) => rows.map(({ scenario }) => scenario));
-}
-
-/** Says what was measured, in the words that the rows' labels leave out. */
-export function describeRun(result: BenchResult): string {
-  const scenarios = scenariosOf([result]);
-  const { rounds, latencyRate } = result.settings;
-  const hasRate = scenarios.map(({ rate }) => rate !== undefined);
-  const exception = hasRate.includes(true) ? ' unless the row has a rate' : '';
-  const load = hasRate.includes(false) ? `, at ${latencyRate} records/s${exception}` : '';
-  const repeats = rounds === 1 ? 'One round' : `Medians of ${rounds} rounds`;
-  const shared = describeShared(scenarios);
-  return `${shared && `${shared}.\n`}${repeats}. Latency is in milliseconds${load}.`;
-}
-
-export function resultTable(result: BenchResult): Table {
-  const scenarios = scenariosOf([result]);
-  const label = labelsFor(scenarios);
-  const range: Column = ['range', ({ recordsPerSecond }) => formatRange(recordsPerSecond)];
-  const fullSpeed: Column[] = [
-    ...(result.settings.rounds > 1 ? [range] : []),
-    ['MB/s', ({ megabytesPerSecond }) => formatFigure(megabytesPerSecond)],
-    ['read MB/s', ({ readMegabytesPerSecond }) => formatFigure(readMegabytesPerSecond)],
-  ];
-  const faulty: Column[] = [
-    ['ack max', ({ ack }) => formatFigure(ack?.max)],
-    ['lost', ({ lost }) => String(lost)],
-  ];
-  const columns: Column[] = [
-    ['records/s', ({ recordsPerSecond }) => formatFigure(recordsPerSecond?.median)],
-    ...(scenarios.some(({ rate }) => rate === undefined) ? fullSpeed : []),
-    ['ack p50', ({ ack }) => formatFigure(ack?.p50)],
-    ['ack p99', ({ ack }) => formatFigure(ack?.p99)],
-    ['e2e p50', ({ endToEnd }) => formatFigure(endToEnd?.p50)],
-    ['e2e p99', ({ endToEnd }) => formatFigure(endToEnd?.p99)],
-    ...(!result.valid || scenarios.some(({ fault }) => fault !== 'none') ? faulty : []),
-  ];
+/** Leaves out the columns in which no row has a figure. */
+export function tableOf(heading: string, rows: readonly Row[], columns: readonly Column[]): Table {
+  const shown = columns.filter(([, cell]) => rows.some((row) => cell(row) !== '–'));
   return {
-    header: ['scenario', ...columns.map(([heading]) => heading)],
-    rows: result.rows.map(({ scenario, summary }) => [
-      label(scenario),
-      ...columns.map(([, cell]) => cell(summary)),
-    ]),
+    header: [heading, ...shown.map(([name]) => name)],
+    rows: rows.map((row) => [row.name, ...shown.map(([, cell]) => cell(row))]),
   };
 }
 
-function formatRange(spread: Spread | undefined): string {
-  return spread === undefined ? '–' : `${formatFigure(spread.min)}–${formatFigure(spread.max)}`;
+export function sweepTable(result: BenchResult): Table {
+  const rows = scenarioRows(result);
+  const mayLose = rows.some(
+    ({ scenario }) => scenario.fault !== 'none' || scenario.acks === 'none',
+  );
+  const faulty: Column[] = [
+    ['ack max', ({ summary }) => formatFigure(summary['ack_max_ms']?.max)],
+    ['lost', (row) => totalOf(row, 'lost').toLocaleString('en-US')],
+  ];
+  return tableOf('scenario', rows, [
+    [
+      'records/s',
+      ({ summary }) => formatFigure((summary['per_s'] ?? summary['achieved_per_s'])?.median),
+    ],
+    ['range', ({ summary }) => formatRange(summary['per_s'])],
+    medianColumn('MB/s', 'MB_per_s'),
+    medianColumn('read MB/s', 'read_MB_per_s'),
+    ...['ack p50', 'ack p99', 'e2e p50', 'e2e p99'].map((heading) =>
+      medianColumn(heading, `${heading.replace(' ', '_')}_ms`),
+    ),
+    ...(mayLose ? faulty : []),
+  ]);
+}
+
+/** Has a line for every figure of every row. */
+export function figureTable({ rows }: BenchResult): Table {
+  return {
+    header: ['figure', 'median', 'range'],
+    rows: rows.flatMap(({ name, summary }) =>
+      Object.entries(summary).map(([figure, spread]) => [
+        `${name}: ${figure}`,
+        formatFigure(spread?.median),
+        formatRange(spread),
+      ]),
+    ),
+  };
+}
+
+export function formatRange(spread: Spread | undefined): string {
+  const isRange = spread !== undefined && spread.min < spread.max;
+  return isRange ? `${formatFigure(spread.min)}–${formatFigure(spread.max)}` : '–';
 }
 
 /** Aligns the first column to the left and the figures to the right. */

@@ -1,23 +1,19 @@
 /** Finds the reasons why the figures of a valid run may still mislead. */
 import { plural } from '../../../client/cli/output.ts';
-import { formatFigure, median } from '../../../client/cli/report/figures.ts';
-import { labelsFor } from './labels.ts';
-import {
-  type BenchResult,
-  mainSamples,
-  type Row,
-  type Sample,
-  samplesOf,
-  summarize,
-} from './result.ts';
+import { formatFigure } from '../../../client/cli/report/figures.ts';
+import type { ClusterFacts } from './clusters.ts';
+import type { RunSettings } from './plan.ts';
+import { type BenchResult, type Figures, type ScenarioRow, scenarioRows } from './result.ts';
 
-type Run = Pick<BenchResult, 'settings' | 'clusters' | 'machine'> & {
-  readonly rows: readonly Row[];
+type Run = Pick<BenchResult, 'machine' | 'rows'> & {
+  readonly settings: Pick<RunSettings, 'kind' | 'warmUpMs' | 'durationMs'>;
+  readonly clusters: readonly ClusterFacts[];
 };
 
 /** A process that waits for less of the time than this could not have gone faster. */
 const maxBusyShare = 0.9;
 const maxRoundRatio = 1.25;
+const maxNamedRows = 3;
 /** How much longer than planned a fixed-rate sample may take. Its last acknowledgement always comes late. */
 const maxOverrun = { share: 0.1, seconds: 0.5 };
 /** Kafka's JIT compiler needs about this long under load. */
@@ -53,64 +49,53 @@ function setUpWarnings({ clusters, machine, settings }: Run): string[] {
   return candidates.flatMap(([applies, text]) => (applies ? text : []));
 }
 
-function rowWarnings({ rows, settings }: Run): string[] {
-  const label = labelsFor(rows.map(({ scenario }) => scenario));
-  const warn = (applies: (row: Row) => boolean, text: (where: string) => string): string[] => {
-    const found = rows.filter(applies).map(({ scenario }) => label(scenario));
-    if (found.length === 0) return [];
-    return [
-      text(
-        found.length === rows.length && rows.length > 1 ? 'every row' : `"${found.join('", "')}"`,
-      ),
-    ];
+function rowWarnings(run: Run): string[] {
+  const { kind, durationMs } = run.settings;
+  const rows = scenarioRows(run).filter(({ scenario }) => scenario.fault !== 'cut-off');
+  const warn = (applies: (row: ScenarioRow) => boolean, text: string): string[] => {
+    const names = rows.filter(applies).map(({ name }) => `"${name}"`);
+    const where =
+      names.length > maxNamedRows ? `${names.length} of ${rows.length} rows` : names.join(', ');
+    return names.length === 0 ? [] : [text.replace('ROWS', where)];
+  };
+  // A search ends beyond what the machine can do, so only its last rate that met the limit counts.
+  const isBusy = (figure: string) => (row: ScenarioRow) => {
+    const best = row.samples.findLast((sample) => sample['meets_limit'] === 1);
+    return (best?.[figure] ?? row.summary[figure]?.median ?? 0) > maxBusyShare;
   };
   return [
     ...warn(
-      (row) => median(mainSamples(row).map((sample) => sample.writerBusyShare)) > maxBusyShare,
-      (where) =>
-        `The load generator was the limit in ${where}, so the cluster may be faster. Add --generators, or run it on another machine.`,
+      (row) => isBusy(row.summary['per_s'] ? 'writer_busy_share' : 'timed_writer_busy_share')(row),
+      'The load generator was the limit in ROWS, so the cluster may be faster. Add --generators, or run it on another machine.',
     ),
     ...warn(
-      (row) => isReaderBusy(row.samples.filter((sample) => sample.readPerSecond !== undefined)),
-      (where) => `The reading process was the limit in ${where}, so the cluster may read faster.`,
+      (row) => kind === 'sweep' && isBusy('reader_busy_share')(row),
+      'The reading process was the limit in ROWS, so the cluster may read faster.',
     ),
     ...warn(
-      (row) => isReaderBusy(samplesOf(row, 'latency')),
-      (where) =>
-        `The reading process was saturated in ${where}, which inflates the end-to-end latency.`,
+      isBusy('timed_reader_busy_share'),
+      'The reading process was saturated in ROWS, which inflates the end-to-end latency.',
     ),
     ...warn(
-      (row) => row.scenario.fault === 'none' && row.samples.some((sample) => sample.isDisturbed),
-      (where) =>
-        `A leader changed or a replica was out of sync in ${where}, so fewer copies may have been written.`,
+      ({ scenario, summary }) => scenario.fault === 'none' && summary['disturbed']?.max === 1,
+      'A leader changed or a replica was out of sync in ROWS, so fewer copies may have been written.',
     ),
     ...warn(
-      roundsDisagree,
-      (where) =>
-        `The rounds disagree by over ${formatFigure(100 * (maxRoundRatio - 1))}% in ${where}. Use a longer --duration or --warm-up, or a quieter machine.`,
+      ({ summary: { per_s: rate } }) => rate !== undefined && rate.max > maxRoundRatio * rate.min,
+      `The rounds disagree by over ${formatFigure(100 * (maxRoundRatio - 1))}% in ROWS. Use a longer --duration or --warm-up, or a quieter machine.`,
     ),
     ...warn(
-      (row) => samplesOf(row, 'latency').some(fellBehind),
-      (where) =>
-        `The cluster fell behind the fixed rate in ${where}, so the latency is that of a growing backlog.`,
+      ({ samples }) => kind !== 'find-max' && samples.some(fellBehind),
+      'The cluster fell behind the fixed rate in ROWS, so the latency is that of a growing backlog.',
     ),
     ...warn(
-      (row) => mainSamples(row).some(({ seconds }) => 1_000 * seconds < settings.durationMs / 2),
-      (where) => `The disk limit cut the samples short in ${where}. Raise --max-disk.`,
+      ({ summary }) => 1_000 * (summary['seconds']?.min ?? Infinity) < durationMs / 2,
+      'The disk limit cut the samples short in ROWS. Raise --max-disk.',
     ),
   ];
 }
 
-function roundsDisagree(row: Row): boolean {
-  const { min = 0, max = 0 } = summarize(row).recordsPerSecond ?? {};
-  return max > maxRoundRatio * min;
-}
-
-function isReaderBusy(samples: readonly Sample[]): boolean {
-  return median(samples.map(({ readerBusyShare }) => readerBusyShare)) > maxBusyShare;
-}
-
-function fellBehind({ records, seconds, offeredPerSecond = 1 }: Sample): boolean {
-  const planned = records / offeredPerSecond;
+export function fellBehind({ records = 0, seconds = 0, offered_per_s: rate }: Figures): boolean {
+  const planned = records / (rate ?? Number.NaN);
   return seconds - planned > Math.max(maxOverrun.seconds, maxOverrun.share * planned);
 }

@@ -32,6 +32,10 @@ export class LoadGenerator implements AsyncDisposable {
     this.#worker = startWorker(program, { flags });
   }
 
+  get pid(): number {
+    return this.#worker.pid;
+  }
+
   /** Resolves once the process has started. Other calls also connect, if it has not yet. */
   async connect(): Promise<void> {
     await this.#worker.call({ kind: 'connect', connection: this.#connection });

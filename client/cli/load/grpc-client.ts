@@ -17,10 +17,10 @@ export function grpcLoadClient(client: Client): LoadClient {
       const limits = { maxBufferBytes, deliveryTimeoutMs, targetBatchBytes: batchBytes };
       const producer = client.producer({ acks, compression, ...limits });
       return {
-        send: (records) =>
+        send: (records, options) =>
           records.length === 1 && records[0] !== undefined
-            ? producer.send(records[0])
-            : producer.sendBatch(records),
+            ? producer.send(records[0], options)
+            : producer.sendBatch(records, options),
         close: () => producer.close({ timeoutMs: 1 }),
       };
     },
@@ -33,16 +33,15 @@ export function grpcLoadClient(client: Client): LoadClient {
 
 async function readBatches(
   client: Client,
-  { topic, offsets, node }: ReadSource,
+  { topic, offsets, follow = true }: ReadSource,
   onValue: OnValue,
   signal: AbortSignal,
 ): Promise<void> {
-  const replica = node === undefined ? {} : ({ level: 'any', readFrom: node } as const);
   const starts = offsets
     ? Array.from(offsets, ([partition, at]) => ({ partition, from: { offset: BigInt(at) } }))
     : [{}];
   const read = async (start: (typeof starts)[number]): Promise<void> => {
-    for await (const batch of client.reader({ topic, signal, ...start, ...replica }).batches())
+    for await (const batch of client.reader({ topic, signal, follow, ...start }).batches())
       for (const cursor = batch.cursor(); cursor.next(); ) onValue(cursor.value());
   };
   await Promise.all(starts.map(read)).catch((caught: unknown) => {

@@ -1,16 +1,8 @@
 /** Counts latencies from 1 µs to three minutes in buckets that are 1% wide. */
 
-/** In milliseconds. */
-export interface Percentiles {
-  /** The number of latencies that they are taken from. */
-  readonly count: number;
-  readonly p50: number;
-  readonly p90: number;
-  readonly p99: number;
-  readonly p999: number;
-  readonly max: number;
-}
-
+const shares = { p50: 0.5, p90: 0.9, p99: 0.99, p999: 0.999 };
+/** With fewer latencies beyond it, a percentile is mostly chance. */
+const minBeyond = 10;
 const growth = 1.01;
 const logGrowth = Math.log(growth);
 const bucketCount = 1_920;
@@ -30,16 +22,19 @@ export class LatencyHistogram {
     this.#add(Math.min(bucket, bucketCount - 1), 1);
   }
 
-  /** Returns undefined if nothing was recorded. */
-  percentiles(): Percentiles | undefined {
+  /** In milliseconds: `max`, and those of `p50`, `p90`, `p99` and `p999` that have enough samples. */
+  percentiles(): Record<string, number> {
     const total = this.counts.reduce((sum, count) => sum + count, 0);
-    if (total === 0) return undefined;
+    if (total === 0) return {};
     const at = (share: number): number => {
       let remaining = Math.ceil(share * total);
       const bucket = this.counts.findIndex((count) => (remaining -= count) <= 0);
       return Number((growth ** bucket / 1_000).toPrecision(3));
     };
-    return { count: total, p50: at(0.5), p90: at(0.9), p99: at(0.99), p999: at(0.999), max: at(1) };
+    const known = Object.entries(shares)
+      .filter(([, share]) => total - Math.ceil(share * total) >= minBeyond)
+      .map(([name, share]) => [name, at(share)] as const);
+    return { ...Object.fromEntries(known), max: at(1) };
   }
 
   #add(bucket: number, count: number): void {

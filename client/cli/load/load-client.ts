@@ -5,15 +5,15 @@ import type { LoadRecord } from './records.ts';
 
 export interface ProducerSpec {
   readonly topic: string;
-  /** In Kafka's protocol, `semi-sync` is `acks=1`. The topic must then set `kafka.acks.one`. */
-  readonly acks: Exclude<Acks, 'none'>;
+  /** In Kafka's protocol, `semi-sync` is `acks=1`. The topic must then set `kafka.acks.one`. `none` needs gRPC. */
+  readonly acks: Acks;
   readonly compression: CompressionName;
   readonly batchBytes: number;
 }
 
 export interface LoadProducer {
-  /** Resolves once all of the records are acknowledged. */
-  send(records: readonly LoadRecord[]): Promise<unknown>;
+  /** Resolves once all of the records are acknowledged. Only gRPC can change `acks` for one send. */
+  send(records: readonly LoadRecord[], options?: { readonly acks: Acks }): Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -23,8 +23,8 @@ export interface ReadSource {
   readonly offsets?: ReadonlyMap<number, number> | undefined;
   /** Reads as the only member of this group, one record at a time. Only over gRPC. */
   readonly group?: string;
-  /** Reads the replicas on this node instead of the leaders. Only over gRPC. */
-  readonly node?: number;
+  /** If false, the read ends at the current end of the log. Only over gRPC. */
+  readonly follow?: boolean;
 }
 
 export interface LoadClient {

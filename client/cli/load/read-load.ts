@@ -62,6 +62,7 @@ export async function readLoad(
   }, idleCheckMs);
   try {
     if (load.count > 0) await client.read(load, onValue, done.signal);
+    if (!done.signal.aborted && records > 0) finish();
   } finally {
     clearInterval(idleTimer);
     done.abort();

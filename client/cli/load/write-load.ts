@@ -40,6 +40,10 @@ export type WriteLoad = (FullSpeed | FixedRate) & {
   readonly count: number;
   /** In `sharedNow` time, so that several processes can start together. By default, at once. */
   readonly startMs?: number;
+  /** Ends with a record at `acks=all` in each partition, after which all that arrived can be read. */
+  readonly settles?: boolean;
+  /** A leader may be lost with acknowledged records, which fails the sends that were to follow them. */
+  readonly expectsLoss?: boolean;
 };
 
 export interface WriteResult extends Effort {
@@ -68,12 +72,12 @@ const partitionsPerWarmUp = 6;
 export class LoadWriter {
   readonly #producers: readonly LoadProducer[];
   readonly #ring: RecordRing;
-  readonly #recordBytes: number;
+  readonly #spec: WriterSpec;
 
-  private constructor(producers: readonly LoadProducer[], { topic, records }: WriterSpec) {
+  private constructor(producers: readonly LoadProducer[], spec: WriterSpec) {
     this.#producers = producers;
-    this.#ring = new RecordRing(topic, records);
-    this.#recordBytes = records.bytes;
+    this.#ring = new RecordRing(spec.topic, spec.records);
+    this.#spec = spec;
   }
 
   /** Sends a few untagged records, so that no load pays for opening connections and partitions. */
@@ -82,8 +86,7 @@ export class LoadWriter {
     const open = async (index: number): Promise<LoadProducer> => {
       const producer = await client.openProducer(spec);
       const length = index === 0 ? partitions : Math.min(partitions, partitionsPerWarmUp);
-      const warmUp = { topic, key: 'warm-up', value: Buffer.alloc(1) };
-      await producer.send(Array.from({ length }, (_, partition) => ({ ...warmUp, partition })));
+      await producer.send(untagged(topic, length), { acks: 'all' });
       return producer;
     };
     const producers = Array.from({ length: spec.producers }, (_, index) => open(index));
@@ -94,27 +97,35 @@ export class LoadWriter {
     const { startMs = sharedNow() } = load;
     await sleep(Math.max(0, Math.floor(startMs - sharedNow())));
     const meter = new WriteMeter(startMs);
-    if (load.kind === 'full-speed') await this.#writeAtFullSpeed(load, load.count, meter);
-    else await this.#writeAtFixedRate(load, load.count, meter);
+    if (load.kind === 'full-speed') await this.#writeAtFullSpeed(load, meter);
+    else await this.#writeAtFixedRate(load, meter);
+    if (load.settles === true && !meter.failed.aborted) await this.#settle(meter).catch(meter.fail);
     return meter.result();
+  }
+
+  async #settle(meter: WriteMeter): Promise<void> {
+    const records = untagged(this.#spec.topic, this.#spec.partitions);
+    await Promise.all(this.#producers.map((producer) => producer.send(records, { acks: 'all' })));
+    // Without acknowledgements, only this shows when the records have arrived.
+    if (this.#spec.acks === 'none') meter.count([], sharedNow(), sharedNow());
   }
 
   async close(): Promise<void> {
     await Promise.all(this.#producers.map((producer) => producer.close()));
   }
 
-  async #writeAtFullSpeed(load: FullSpeed, count: number, meter: WriteMeter): Promise<void> {
+  async #writeAtFullSpeed(load: WriteLoad & FullSpeed, meter: WriteMeter): Promise<void> {
     const endMs = meter.startMs + (load.durationMs ?? Number.POSITIVE_INFINITY);
-    let remaining = count;
+    let remaining = load.count;
     const keepSending = async (producer: LoadProducer): Promise<void> => {
       for (let sentMs = sharedNow(); remaining > 0 && sentMs < endMs && !meter.failed.aborted; ) {
         const records: LoadRecord[] = [];
         while (records.length < load.recordsPerSend && remaining-- > 0)
           records.push(this.#ring.next());
-        await producer.send(records);
+        const acknowledged = await sendAll(producer, records, load);
         const nowMs = sharedNow();
         meter.latencies.record(nowMs - sentMs);
-        meter.count(records, sentMs, nowMs);
+        meter.count(acknowledged, sentMs, nowMs);
         sentMs = nowMs;
       }
     };
@@ -124,7 +135,7 @@ export class LoadWriter {
     await Promise.all(loops);
   }
 
-  async #writeAtFixedRate(load: FixedRate, count: number, meter: WriteMeter): Promise<void> {
+  async #writeAtFixedRate(load: WriteLoad & FixedRate, meter: WriteMeter): Promise<void> {
     const timedFromMs = meter.startMs + load.leadInMs;
     const pending = new Set<Promise<unknown>>();
     let backlog = 0;
@@ -134,18 +145,19 @@ export class LoadWriter {
         dueMs < timedFromMs ? this.#ring.next() : this.#ring.nextTimed(dueMs),
       );
       backlog += records.length;
-      await this.#producers[turn++ % this.#producers.length]?.send(records);
+      const producer = this.#producers[turn++ % this.#producers.length];
+      const acknowledged = producer ? await sendAll(producer, records, load) : [];
       backlog -= records.length;
       const nowMs = sharedNow();
       for (const dueMs of dueTimes) if (dueMs >= timedFromMs) meter.latencies.record(nowMs - dueMs);
-      meter.count(records, dueTimes[0] ?? nowMs, nowMs);
+      meter.count(acknowledged, dueTimes[0] ?? nowMs, nowMs);
     };
     await runOpenLoop({
-      count,
+      count: load.count,
       recordsPerSecond: load.recordsPerSecond,
       startMs: meter.startMs,
       signal: meter.failed,
-      isBacklogged: () => backlog * this.#recordBytes > maxBacklogBytes,
+      isBacklogged: () => backlog * this.#spec.records.bytes > maxBacklogBytes,
       send(dueTimes) {
         const sent: Promise<unknown> = send(dueTimes)
           .catch(meter.fail)
@@ -155,6 +167,33 @@ export class LoadWriter {
     });
     await Promise.all(pending);
   }
+}
+
+/**
+ * Resolves to the acknowledged records. Where a loss is expected, each has its own send, because a
+ * failed batch does not say which of its partitions succeeded. A record behind a gap is not in the log.
+ */
+async function sendAll(
+  producer: LoadProducer,
+  records: readonly LoadRecord[],
+  { expectsLoss }: WriteLoad,
+): Promise<readonly LoadRecord[]> {
+  if (expectsLoss !== true) return producer.send(records).then(() => records);
+  const send = (record: LoadRecord): Promise<LoadRecord[]> =>
+    producer.send([record]).then(
+      () => [record],
+      (caught: unknown) => {
+        if (HighwaterError.from(caught).outcome !== 'maybe-written') throw caught;
+        return [];
+      },
+    );
+  return (await Promise.all(records.map(send))).flat();
+}
+
+/** One record for each of the first partitions. Readers ignore them. */
+function untagged(topic: string, partitions: number): LoadRecord[] {
+  const value = Buffer.alloc(1);
+  return Array.from({ length: partitions }, (_, partition) => ({ topic, value, partition }));
 }
 
 class WriteMeter {

@@ -25,14 +25,17 @@ export interface LineChart {
   readonly xUnit: string;
   /** With `steps`, each value holds until the next. `dots` also draws the points of a line. */
   readonly shape?: 'line' | 'steps' | 'dots';
-  /** Applies to the vertical axis, which otherwise starts at zero. */
-  readonly isLogarithmic?: boolean;
+  /** The logarithmic axes. A linear vertical axis starts at zero. */
+  readonly logarithmic?: 'y' | 'both';
   readonly series: readonly Series[];
   readonly marks?: readonly Mark[];
 }
 
 export interface Bar {
+  /** A heading above the bars that share it. */
+  readonly group?: string;
   readonly label: string;
+  /** NaN if it was not measured. */
   readonly value: number;
   /** Drawn as a whisker over the bar. */
   readonly range?: readonly [from: number, to: number] | undefined;
@@ -42,6 +45,8 @@ export interface Bar {
 export interface BarChart {
   readonly kind: 'bars';
   readonly title: string;
+  /** A quarter of the usual width, with short figures. */
+  readonly isNarrow?: boolean;
   readonly bars: readonly Bar[];
 }
 
@@ -59,6 +64,7 @@ interface Axis {
 }
 
 const width = 860;
+const narrowWidth = width / 4;
 const titleHeight = 30;
 const plot = { left: 56, right: width - 48, top: titleHeight + 4, bottom: 240 };
 const rowHeight = 24;
@@ -70,26 +76,27 @@ const markRows = 4;
 /** A chart for a page from `htmlPage`. */
 export function chartSvg(chart: Chart): string {
   const { height, elements } = draw(chart);
-  return `<svg viewBox="0 0 ${width} ${height}" role="img" aria-label="${escapeHtml(chart.title)}">${elements.join('')}</svg>`;
+  return `<svg viewBox="0 0 ${widthOf(chart)} ${height}" role="img" aria-label="${escapeHtml(chart.title)}">${elements.join('')}</svg>`;
 }
 
-/** An image file with a column of charts. */
-export function chartImage(charts: readonly Chart[], caption: string): string {
+/** An image file with a column of charts, in which narrow ones share a row. */
+export function chartImage(charts: readonly Chart[], caption: readonly string[]): string {
   const margin = 16;
-  let top = margin;
+  let [left, top, bottom] = [0, margin, margin];
   const groups = charts.map((chart) => {
     const { height, elements } = draw(chart);
-    const group = `<g transform="translate(${margin} ${top})">${elements.join('\n')}</g>`;
-    top += height + margin;
+    if (left + widthOf(chart) > width) [left, top] = [0, bottom];
+    const group = `<g transform="translate(${margin + left} ${top})">${elements.join('\n')}</g>`;
+    [left, bottom] = [left + widthOf(chart), Math.max(bottom, top + height + margin)];
     return group;
   });
   const outer = width + 2 * margin;
   return [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${outer}" viewBox="0 0 ${outer} ${top + 2 * margin}">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" width="${outer}" viewBox="0 0 ${outer} ${bottom + (caption.length + 1) * margin}">`,
     `<title>${escapeHtml(charts.map(({ title }) => title).join('; '))}</title>`,
     `<style>${chartStyle}</style><rect class="paper" width="100%" height="100%"/>`,
     ...groups,
-    text(margin, top + margin / 2, caption),
+    ...caption.map((line, at) => text(margin, bottom + (at + 0.5) * margin, line)),
     '</svg>\n',
   ].join('\n');
 }
@@ -99,25 +106,41 @@ function draw(chart: Chart): Drawing {
   return { height, elements: [text(0, 16, chart.title, 'class="title"'), ...elements] };
 }
 
-function drawBars({ bars }: BarChart): Drawing {
-  const widthOf = (texts: readonly string[]): number =>
-    Math.max(0, ...texts.map(({ length }) => length)) * characterWidth + 12;
-  const left = Math.min(0.6 * width, widthOf(bars.map(({ label }) => label)));
-  const right = width - widthOf(bars.map(formatBar));
-  const max = Math.max(...bars.map(({ value, range }) => range?.[1] ?? value), Number.MIN_VALUE);
-  const x = (value: number): number => Math.round(left + (value / max) * (right - left));
+function widthOf(chart: Chart): number {
+  return chart.kind === 'bars' && chart.isNarrow === true ? narrowWidth : width;
+}
+
+function drawBars(chart: BarChart): Drawing {
+  const { bars, isNarrow = false } = chart;
+  const [step, format] = isNarrow
+    ? [17, ({ value }: Bar) => shortNumber(value)]
+    : [rowHeight, formatBar];
+  const roomFor = (texts: readonly string[]): number =>
+    Math.max(0, ...texts.map(({ length }) => length)) * characterWidth + (isNarrow ? 6 : 12);
+  const left = Math.min(0.6 * width, roomFor(bars.map(({ label }) => label)));
+  const right = widthOf(chart) - roomFor(bars.map(format)) - (isNarrow ? 14 : 0);
+  const max = Math.max(
+    ...bars.map(({ value, range }) => range?.[1] ?? (value || 0)),
+    Number.MIN_VALUE,
+  );
+  const x = (value: number): number => Math.round(left + ((value || 0) / max) * (right - left));
+  let top = titleHeight - (isNarrow ? 8 : 0);
   const elements = bars.map((bar, index) => {
-    const { label, value, range, color = 0 } = bar;
-    const top = titleHeight + index * rowHeight;
+    const { group, label, value, range, color = 0 } = bar;
+    const hasHeading = group !== undefined && group !== bars[index - 1]?.group;
+    const heading = hasHeading ? text(0, (top += 22) - 5, group, 'class="group"') : '';
+    const [middle, thickness] = [top + step / 2 - 1, Math.round(0.75 * step)];
     const [from, to] = (range ?? [value, value]).map(x) as [number, number];
+    top += step;
     return [
-      text(0, top + 13, label, 'class="label"'),
-      `<rect class="bar c${color % colorCount}" x="${x(0)}" y="${top}" width="${Math.max(1, x(value) - x(0))}" height="18"/>`,
-      range ? `<path class="range" d="M${from} ${top + 5}v8m0-4H${to}m0-4v8"/>` : '',
-      text(to + 8, top + 13, formatBar(bar)),
+      heading,
+      text(0, middle + 4, label, 'class="label"'),
+      `<rect class="bar c${color % colorCount}" x="${x(0)}" y="${middle - thickness / 2}" width="${Math.max(1, x(value) - x(0))}" height="${thickness}"/>`,
+      from < to ? `<path class="range" d="M${from} ${middle - 3}v6m0-3H${to}m0-3v6"/>` : '',
+      text(to + 6, middle + 4, format(bar)),
     ].join('');
   });
-  return { height: titleHeight + bars.length * rowHeight, elements };
+  return { height: top, elements };
 }
 
 function formatBar({ value, range }: Bar): string {
@@ -131,8 +154,13 @@ function drawLines(chart: LineChart): Drawing {
     .filter(([, y]) => !Number.isNaN(y));
   const [minX, maxX] = extent(points.map(([x]) => x));
   const [minY, maxY] = extent(points.map(([, y]) => y).filter((y) => y > 0));
-  const x = horizontalAxis(minX, maxX);
-  const y = chart.isLogarithmic ? logarithmicAxis(minY, maxY) : linearAxis(maxY, chart.shape);
+  const x =
+    chart.logarithmic === 'both'
+      ? logarithmicAxis(minX, maxX, plot.left, plot.right)
+      : horizontalAxis(minX, maxX);
+  const y = chart.logarithmic
+    ? logarithmicAxis(minY, maxY, plot.bottom, plot.top)
+    : linearAxis(maxY, chart.shape);
   const legend = drawLegend(chart.series);
   const elements = [
     ...y.ticks.map(
@@ -225,7 +253,7 @@ function linearAxis(max: number, shape: LineChart['shape']): Axis {
 }
 
 /** Has grid lines at the powers of ten, and over a narrow range also at twice and five times those. */
-function logarithmicAxis(min: number, max: number): Axis {
+function logarithmicAxis(min: number, max: number, from: number, to: number): Axis {
   const factors = max / min > 50 ? [1] : [1, 2, 5];
   const first = Math.floor(Math.log10(min));
   const candidates = Array.from({ length: Math.log10(max) - first + 2 }, (_, at) =>
@@ -235,8 +263,7 @@ function logarithmicAxis(min: number, max: number): Axis {
   const high = candidates.find((value) => value >= max && value > low) ?? 10 * low;
   return {
     ticks: candidates.filter((value) => value >= low && value <= high),
-    at: (value) =>
-      between(plot.bottom, plot.top, Math.log(Math.max(low, value) / low) / Math.log(high / low)),
+    at: (value) => between(from, to, Math.log(Math.max(low, value) / low) / Math.log(high / low)),
   };
 }
 

@@ -11,7 +11,7 @@ const colors = `
 ${Array.from({ length: colorCount }, (_, index) => `.c${index}{color:var(--c${index})}`).join('')}`;
 
 export const chartStyle = `${colors}
-svg text{font:12px system-ui,sans-serif;fill:var(--dim)}svg .title{font-size:14px;font-weight:600}svg .title,svg .label{fill:var(--ink)}
+svg text{font:12px system-ui,sans-serif;fill:var(--dim)}svg .title{font-size:14px;font-weight:600}svg .title,svg .label{fill:var(--ink)}svg .group{font-weight:600}
 .paper{fill:var(--paper)}.grid{stroke:var(--rule)}.range{stroke:var(--ink);fill:none}.bar,.dot{fill:currentColor}
 .line{fill:none;stroke:currentColor;stroke-width:2;stroke-linejoin:round}.dashed .line{stroke-dasharray:5 3}
 .fault{color:var(--bad)}.phase{color:var(--dim)}
@@ -20,6 +20,9 @@ svg text{font:12px system-ui,sans-serif;fill:var(--dim)}svg .title{font-size:14p
 const pageStyle = `${chartStyle}
 body{font:15px/1.5 system-ui,sans-serif;color:var(--ink);background:var(--paper);max-width:920px;margin:2rem auto;padding:0 1rem}
 h1{font-size:1.5rem;margin-bottom:.2rem}h2{font-size:1.15rem;margin-top:2.2rem}svg{display:block;width:100%;height:auto;margin:1rem 0}
+.panels{display:grid;grid-template-columns:repeat(4,1fr);margin:1rem 0 0}.panels svg{margin:0 0 .5rem}
+.lead{margin:.5rem 0}.small{font-size:13px;margin:.4rem 0}
+@media(max-width:640px){body{margin-top:.8rem;font-size:14px;line-height:1.4}h1{font-size:1.15rem}.panels{grid-template-columns:1fr 1fr}}
 .table{overflow-x:auto;margin:1rem 0}table{border-collapse:collapse;width:100%}th{text-align:left;color:var(--dim);font-weight:500}
 td,th{padding:.3rem .8rem .3rem 0;border-top:1px solid var(--rule);vertical-align:top}
 .figure{white-space:nowrap;text-align:right;font-variant-numeric:tabular-nums}th.figure{white-space:normal}

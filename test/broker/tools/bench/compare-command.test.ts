@@ -33,16 +33,16 @@ describe('highwater bench compare', () => {
     );
     const { code, out, html } = await compare(before, after);
     expect(code).toBe(0);
-    expect(out).toMatch(/^acks=leader +100 → 90 +-10% \(within range\)/m);
-    expect(out).toMatch(/^acks=all +50 → 100 +\+100% +–/m);
-    expect(out).toMatch(/^acks=semi-sync +– → 70 +–/m);
-    expect(html).toContain('B: acks=semi-sync');
+    expect(out).toMatch(/^acks=leader: per_s +100 +90 +-10% \(within range\)/m);
+    expect(out).toMatch(/^acks=all: per_s +50 +100 +\+100%$/m);
+    expect(out).toMatch(/^acks=semi-sync: per_s +– +70 +–/m);
+    expect(html).toContain('acks=semi-sync: per_s');
   });
 
   it('pairs runs that differ in a fixed setting, and names it', async () => {
     const after = resultOf(rowOf({ acks: 'all', partitions: 1 }, ...rounds(25)));
     const { out, err } = await compare(before, after);
-    expect(out).toMatch(/^acks=all +50 → 25 +-50%/m);
+    expect(out).toMatch(/^acks=all: per_s +50 +25 +-50%/m);
     expect(err).toMatch(/^The runs differ: A has 6 partitions, and B has 1 partition.\nWrote/);
   });
 
@@ -53,7 +53,7 @@ describe('highwater bench compare', () => {
       errors: ['<b>lost'],
     });
     expect([code, err]).toEqual([4, expect.stringContaining('B is invalid: <b>lost')]);
-    expect(html).toContain('B: This run is invalid. &#60;b&#62;lost');
+    expect(html).toContain('B is invalid: &#60;b&#62;lost');
   });
 
   it.each([null, { bench: 'compare' }, { ...before, rows: [{}] }])(

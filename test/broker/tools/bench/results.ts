@@ -1,55 +1,43 @@
-/** Builds results of `highwater bench` from a few figures. */
-import { describeMachine } from '../../../../broker/tools/bench/machine.ts';
-import {
-  type BenchResult,
-  type Row,
-  resultFormat,
-  type Sample,
-  type Scenario,
-  summarize,
-} from '../../../../broker/tools/bench/result.ts';
+/** Builds results of benchmarks from a few figures. */
+import { labelsFor } from '../../../../broker/tools/bench/labels.ts';
+import type { BenchResult, Figures, Scenario } from '../../../../broker/tools/bench/result.ts';
+import { Run } from '../../../../broker/tools/bench/run.ts';
 import { workloads } from '../../../../broker/tools/bench/workloads.ts';
 
-export function sampleOf(recordsPerSecond: number, overrides: Partial<Sample> = {}): Sample {
-  return {
-    kind: 'throughput',
-    startSecond: 0,
-    records: recordsPerSecond,
-    seconds: 1,
-    recordsPerSecond,
-    writerBusyShare: 0.5,
-    readerBusyShare: 0.5,
-    lost: 0,
-    timeline: { intervalMs: 100, records: [1, 2, 3, 4], maxAckMs: [1, 2, 3, 4] },
-    ...overrides,
-  };
+export const silent = { note() {}, status() {} };
+
+interface PlannedRow {
+  readonly scenario: Scenario;
+  readonly samples: readonly Figures[];
 }
 
-export function rowOf(overrides: Partial<Scenario>, ...samples: Sample[]): Row {
+export function sampleOf(perSecond: number, overrides: Figures = {}): Figures {
+  return { per_s: perSecond, records: perSecond, seconds: 1, lost: 0, ...overrides };
+}
+
+export function rowOf(overrides: Partial<Scenario>, ...samples: Figures[]): PlannedRow {
   const base = { cluster: 'Highwater', workload: 'bulk', acks: 'all', fault: 'none' } as const;
   return { scenario: { ...workloads.bulk, ...base, replicationFactor: 3, ...overrides }, samples };
 }
 
-export function resultOf(...rows: Row[]): BenchResult {
-  return {
-    format: resultFormat,
-    version: '0.1.0',
-    startedAt: '2030-01-01T00:00:00.000Z',
-    seconds: 1,
-    settings: {
-      rounds: 3,
-      durationMs: 1_000,
-      warmUpMs: 0,
-      latencyRate: 500,
-      loadShares: [],
-      generators: 1,
-      maxDiskBytes: 1e9,
-    },
-    clusters: [],
-    machine: { ...describeMachine(), loadAverage: 0 },
-    rows: rows.map((row) => ({ ...row, summary: summarize(row) })),
-    warnings: [],
-    valid: true,
-    errors: [],
-  };
+export function resultOf(...rows: PlannedRow[]): BenchResult {
+  const run = new Run('sweep', silent, 'short');
+  const label = labelsFor(rows.map(({ scenario }) => scenario));
+  for (const { scenario, samples } of rows) {
+    run.describe(label(scenario), { scenario });
+    for (const sample of samples) run.record(label(scenario), sample);
+  }
+  return finish(run);
+}
+
+/** A result of one round whose rows have no scenario, like those of `bench/`. */
+export function resultOfFigures(rows: Readonly<Record<string, Figures>>): BenchResult {
+  const run = new Run('compare', silent, 'long');
+  for (const [name, figures] of Object.entries(rows)) run.record(name, figures);
+  return finish(run);
+}
+
+function finish(run: Run): BenchResult {
+  const result = run.finish({});
+  return { ...result, machine: { ...result.machine, loadAverage: 0, node: 'v20.19.0' } };
 }

@@ -6,6 +6,8 @@ it.each([
   ['leader', 'none', 9, 'but 9 were read back'],
   ['leader', 'pause-leader', 9, 'but 9 were read back'],
   ['semi-sync', 'kill-leader', 9, 'but 9 were read back'],
+  ['semi-sync', 'cut-off', 9, 'but 9 were read back'],
+  ['all', 'cut-off', 9, 'but 9 were read back'],
   ['leader', 'kill-leader', 11, 'but 11 were read back'],
   ['leader', 'kill-leader', 10, 'are not those that were acknowledged'],
 ] as const)(
@@ -17,7 +19,10 @@ it.each([
   },
 );
 
-it('a sample stays valid if acks=leader loses records with its leader', () => {
-  const scenario = { acks: 'leader', fault: 'kill-leader' } as const;
+it.each([
+  { acks: 'leader', fault: 'kill-leader' },
+  { acks: 'leader', fault: 'cut-off' },
+  { acks: 'none', fault: 'none' },
+] as const)('a sample at acks=$acks with fault $fault may lose records', (scenario) => {
   expect(checkReadBack(scenario, { records: 10, sum: 2 }, { records: 9, sum: 1 })).toBeUndefined();
 });

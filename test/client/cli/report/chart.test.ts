@@ -7,7 +7,8 @@ import {
 } from '../../../../client/cli/report/chart.ts';
 
 function lines(points: readonly Point[], isLogarithmic = false): Chart {
-  return { kind: 'lines', title: '', xUnit: '', isLogarithmic, series: [{ label: 'a', points }] };
+  const scale = isLogarithmic && ({ logarithmic: 'y' } as const);
+  return { kind: 'lines', title: '', xUnit: '', ...scale, series: [{ label: 'a', points }] };
 }
 
 /** The path of the first series. */
@@ -70,6 +71,6 @@ describe('chartSvg', () => {
 
   it('escapes all text, also in an image', () => {
     const chart = { kind: 'bars', title: '"<i>', bars: [{ label: '<i>', value: 1 }] } as const;
-    expect(chartSvg(chart) + chartImage([chart], '<i>')).not.toContain('<i>');
+    expect(chartSvg(chart) + chartImage([chart], ['<i>'])).not.toContain('<i>');
   });
 });
