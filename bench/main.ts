@@ -1,68 +1,101 @@
 /** `npm run -s bench -- <name> [options]` */
+import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { join, resolve } from 'node:path';
+import { describeDisk } from '../broker/tools/bench/machine.ts';
+import { checkReportPath, presentResult } from '../broker/tools/bench/report.ts';
+import { Run } from '../broker/tools/bench/run.ts';
+import { parseChoice } from '../client/cli/arguments.ts';
+import { type Command, type CommandContext, UsageError } from '../client/cli/command.ts';
+import { runCommandLine } from '../client/cli/command-line.ts';
+import type { Bench } from './bench.ts';
+import { clientsBench } from './clients/bench.ts';
+import { compareBench } from './compare/bench.ts';
+import { costsBench } from './costs/bench.ts';
+import { failoverBench } from './floors/failover.ts';
+import {
+  consumeBench,
+  partitionsBench,
+  produceBench,
+  replicateBench,
+} from './floors/throughput.ts';
+import { mirrorBench } from './mirror/bench.ts';
+import { sustainedBench } from './sustained/bench.ts';
+import { wideFetchBench } from './wide-fetch/bench.ts';
 
-import type { Bench } from './harness/bench.ts';
-import { parseBenchArguments, runBench } from './harness/run.ts';
-
-/** The benchmarks by name, imported on demand. */
-const benches: Readonly<Record<string, () => Promise<Bench>>> = {
-  clients: async () => (await import('./clients/bench.ts')).clientsBench,
-  compare: async () => (await import('./compare/bench.ts')).compareBench,
-  consume: async () => (await import('./consume/bench.ts')).consumeBench,
-  costs: async () => (await import('./costs/bench.ts')).costsBench,
-  distance: async () => (await import('./distance/bench.ts')).distanceBench,
-  failover: async () => (await import('./failover/bench.ts')).failoverBench,
-  tiered: async () => (await import('./tiered/bench.ts')).tieredBench,
-  locks: async () => (await import('./locks/bench.ts')).locksBench,
-  mirror: async () => (await import('./mirror/bench.ts')).mirrorBench,
-  partitions: async () => (await import('./partitions/bench.ts')).partitionsBench,
-  produce: async () => (await import('./produce/bench.ts')).produceBench,
-  queues: async () => (await import('./queues/bench.ts')).queuesBench,
-  replicate: async () => (await import('./replicate/bench.ts')).replicateBench,
-  shards: async () => (await import('./shards/bench.ts')).shardsBench,
-  sustained: async () => (await import('./sustained/bench.ts')).sustainedBench,
-  validation: async () => (await import('./validation/bench.ts')).validationBench,
-  'wide-failover': async () => (await import('./wide-failover/bench.ts')).wideFailoverBench,
-  'wide-fetch': async () => (await import('./wide-fetch/bench.ts')).wideFetchBench,
+const benches: Readonly<Record<string, Bench>> = {
+  compare: compareBench,
+  clients: clientsBench,
+  mirror: mirrorBench,
+  costs: costsBench,
+  'wide-fetch': wideFetchBench,
+  sustained: sustainedBench,
+  replicate: replicateBench,
+  produce: produceBench,
+  consume: consumeBench,
+  failover: failoverBench,
+  partitions: partitionsBench,
 };
+const resultsPath = 'bench/results';
 
-async function main(): Promise<number> {
-  const options = parseBenchArguments(process.argv.slice(2));
-  const load = options.name === undefined ? undefined : benches[options.name];
-  if (options.isHelp && load !== undefined) return explain(await load());
-  if (load === undefined) return usage(options.name, options.isHelp);
-  return runBench(await load(), options);
+function commandFor(name: string, bench: Bench): Command {
+  const rows = {
+    name: 'rows',
+    value: 'A,B',
+    description: `Only these of: ${bench.rows?.join(', ')}.`,
+  };
+  return {
+    options: [
+      { name: 'quick', description: 'Take fewer samples.' },
+      ...(bench.rows ? [rows] : []),
+      { name: 'scale', value: 'N', description: 'Shrink the load, as a smoke test.', default: '1' },
+      { name: 'data', value: 'DIR', description: 'On a real disk.', default: resultsPath },
+      { name: 'report', value: 'FILE', description: 'Also write an HTML report.' },
+    ],
+    examples: [`npm run -s bench -- ${name} --quick`],
+    run: (context) => measure(context, name, bench),
+  };
 }
 
-function usage(name: string | undefined, isHelp: boolean): number {
-  const lines = [
-    ...(name === undefined ? [] : [`unknown benchmark "${name}"`]),
-    'usage: npm run -s bench -- <name> [options]',
-    `names: ${Object.keys(benches).join(' ')}`,
-    '--quick        Take fewer samples.',
-    '--json         Print the report as one JSON object.',
-    '--rows A,B     Run only these rows. "<name> --help" lists them.',
-    '--scale N      Shrink the load by a factor such as 0.01, as a smoke test. The run is not valid.',
-    '--data PATH    Data directory, which must be on a real disk (default: bench/results/data).',
-  ];
-  process.stderr.write(`${lines.join('\n')}\n`);
-  return isHelp ? 0 : 2;
-}
-
-function explain(bench: Bench): number {
-  const goals = bench.goals.map(({ key, goal, meaning }) => {
-    const target = 'atLeast' in goal ? `>= ${goal.atLeast}` : `<= ${goal.atMost}`;
-    return `  ${key} ${target}  ${meaning}`;
-  });
-  const rows = bench.rows === undefined ? [] : [`rows: ${bench.rows.join(', ')}`];
-  process.stderr.write(`${[`${bench.name}: ${bench.purpose}`, ...goals, ...rows].join('\n')}\n`);
-  return 0;
-}
-
-try {
-  process.exitCode = await main();
-} catch (caught) {
-  process.stderr.write(
-    `${caught instanceof Error ? (caught.stack ?? caught.message) : String(caught)}\n`,
+async function measure(context: CommandContext, name: string, bench: Bench): Promise<number> {
+  const { rows: all = [] } = bench;
+  const rows = context
+    .option('rows')
+    ?.split(',')
+    .map((row) => parseChoice(row, '--rows', all));
+  const scale = Number(context.option('scale'));
+  if (!(scale > 0 && scale <= 1))
+    throw new UsageError(`--scale ${scale}: expected above 0, up to 1`);
+  checkReportPath(context.option('report'));
+  const data = resolve(context.option('data') ?? resultsPath);
+  for (const path of [data, resultsPath]) await mkdir(path, { recursive: true });
+  const disk = await describeDisk(data);
+  if (disk.isDiskInMemory)
+    throw new UsageError(`${data} is in memory; choose a real disk with --data`);
+  const { output } = context;
+  const run = new Run(name, output, 'long');
+  if (scale !== 1) run.invalid(`--scale ${scale} is only a smoke test`);
+  const directory = await mkdtemp(join(data, 'run-'));
+  const given = { run, scale, directory, rows: rows ?? all, isQuick: context.has('quick') };
+  await using _ = { [Symbol.asyncDispose]: () => rm(directory, { recursive: true, force: true }) };
+  const conditions = await bench.measure({ ...given, note: (text) => output.note(text) });
+  const result = run.finish(
+    { ...conditions, ...(rows && { Skipped: `all but ${rows.join()}` }) },
+    disk,
   );
-  process.exitCode = 1;
+  const path = join(
+    resultsPath,
+    `${name}-${result.startedAt.slice(0, 19).replaceAll(':', '')}.json`,
+  );
+  await writeFile(path, JSON.stringify(result));
+  output.note(`Saved the result in ${path}`);
+  return await presentResult(context, result);
 }
+
+const commands = Object.entries(benches).map(([name, bench]) => ({
+  name,
+  summary: bench.purpose,
+  load: () => Promise.resolve(commandFor(name, bench)),
+}));
+const { stdout: out, stderr: err, env: environment } = process;
+const host = { out, err, environment, signal: new AbortController().signal };
+process.exitCode = await runCommandLine(process.argv.slice(2), commands, host);

@@ -1,39 +1,57 @@
 /**
- * `npm run -s bench:publish -- <report.json>…`: writes the charts, tables and headline of saved
- * reports into the documentation, between `<!-- name -->` and `<!-- /name -->`. The output of
- * `highwater bench --json` becomes the README's chart.
+ * `npm run -s bench:publish -- <result.json>…`: writes the charts, tables and headline of saved results
+ * into the documentation, between `<!-- name -->` and `<!-- /name -->`.
  */
 import { readFile, writeFile } from 'node:fs/promises';
-import { chartRows, latencyChart, throughputChart } from '../broker/tools/bench/charts.ts';
+import { readResult } from '../broker/tools/bench/compare-command.ts';
 import type { BenchResult } from '../broker/tools/bench/result.ts';
-import { clientsBench } from './clients/bench.ts';
-import { compareBench } from './compare/bench.ts';
-import { type BenchReport, drawReport, markdownTable } from './harness/report.ts';
-import { sustainedBench } from './sustained/bench.ts';
+import {
+  concludeTradeOff,
+  tradeOffLegend,
+  tradeOffPanels,
+} from '../broker/tools/bench/trade-off.ts';
+import { type Chart, chartImage } from '../client/cli/report/chart.ts';
+import { presentClients } from './clients/presentation.ts';
+import { presentComparison } from './compare/presentation.ts';
+import { markdownTable, type Presentation } from './harness/presentation.ts';
+import { presentTimeline } from './sustained/timeline.ts';
 
 const page = 'docs/performance.md';
-const clientsPage = 'docs/client/comparison.md';
+const presenters: Readonly<Record<string, (result: BenchResult) => Presentation>> = {
+  compare: presentComparison,
+  sustained: presentTimeline,
+};
 
 async function publish(path: string): Promise<void> {
-  const report = JSON.parse(await readFile(path, 'utf8')) as BenchReport | BenchResult;
-  if ('format' in report) return publishLevels(path, report);
-  const name = report.bench;
-  const presentation = [clientsBench, compareBench, sustainedBench]
-    .find((bench) => bench.name === name)
-    ?.present?.(report);
-  if (presentation === undefined)
-    throw new Error(`${path} is not a report of clients, compare or sustained`);
-  if (!report.valid) throw new Error(`${path} is not valid: ${report.invalid.join('; ')}`);
-  if ('skipped' in report.parity)
-    throw new Error(`${path} is incomplete; install every peer, and run without --rows`);
-  if (report.parity['rounds'] === 1 && name === clientsBench.name)
-    throw new Error(`${path} has only one round; run without --quick`);
-  const { charts, table, summary, headline, highlights = [] } = presentation;
-  const { cores, cpu, memoryGB, node, checksums, fdatasyncMs } = report.machine;
+  const result = readResult(path);
+  const { name, valid, errors, conditions } = result;
+  if (!valid) throw new Error(`${path} is not valid: ${errors.join('; ')}`);
+  if ('Skipped' in conditions) throw new Error(`${path} has skipped ${conditions['Skipped']}`);
+  const { cores, cpu, memoryGB, checksums, fdatasyncMs } = result.machine;
   const machine = `The machine has ${cores} cores (${cpu}) and ${memoryGB} GB of memory, and a flush takes ${fdatasyncMs} ms.`;
-  if (name === clientsBench.name)
-    return replaceSection(clientsPage, name, `${summary}\n${machine}`);
-  await writeFile(`docs/images/${name}.svg`, drawReport(report, charts));
+  const draw = (image: string, charts: readonly Chart[], legend: readonly string[] = []) =>
+    writeFile(
+      `docs/images/${image}.svg`,
+      chartImage(charts, [...legend, `One machine: ${cores} cores, ${memoryGB} GB, ${cpu}`]),
+    );
+  if (name === 'trade-off') {
+    await draw('acks-levels', tradeOffPanels(result), tradeOffLegend(result));
+    const advice = concludeTradeOff(result).slice(0, 2);
+    return replaceSection('README.md', name, advice.map((sentence) => `- ${sentence}`).join('\n'));
+  }
+  if (name === 'clients') {
+    if (conditions['rounds'] === '1') throw new Error(`${path} has one round; run without --quick`);
+    return replaceSection(
+      'docs/client/comparison.md',
+      name,
+      `${presentClients(result)}\n${machine}`,
+    );
+  }
+  const presentation = presenters[name]?.(result);
+  if (presentation === undefined)
+    throw new Error(`no page shows results of "${name}", as in ${path}`);
+  const { charts, table, summary, headline, highlights = [] } = presentation;
+  await draw(name, charts);
   await replaceSection(page, name, table ? `${markdownTable(table)}\n\n${summary}` : summary);
   if (headline === undefined) return;
   for (const file of ['README.md', page])
@@ -46,15 +64,8 @@ async function publish(path: string): Promise<void> {
   await replaceSection(
     page,
     'machine',
-    `${machine}\nHighwater ran on Node ${node}, with checksums by \`${checksums}\`.`,
+    `${machine}\nHighwater's checksums were by \`${checksums}\`.`,
   );
-}
-
-async function publishLevels(path: string, result: BenchResult): Promise<void> {
-  if (!result.valid) throw new Error(`${path} is not valid: ${result.errors.join('; ')}`);
-  const rows = chartRows([{ name: '', result }]);
-  const charts = [throughputChart(rows), latencyChart(rows, 'p50')];
-  await writeFile('docs/images/acks-levels.svg', drawReport(result, charts));
 }
 
 async function replaceSection(file: string, name: string, content: string): Promise<void> {
@@ -66,5 +77,5 @@ async function replaceSection(file: string, name: string, content: string): Prom
 }
 
 const paths = process.argv.slice(2);
-if (paths.length === 0) throw new Error('usage: npm run -s bench:publish -- <report.json>...');
+if (paths.length === 0) throw new Error('usage: npm run -s bench:publish -- <result.json>...');
 for (const path of paths) await publish(path);

@@ -5,15 +5,12 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
+import type { Figures } from '../../broker/tools/bench/result.ts';
 import type { Tally } from '../../client/cli/load/records.ts';
 import { startWorker, type Worker } from '../../client/cli/load/worker.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
-import type { Bench, BenchContext, BenchOutcome } from '../harness/bench.ts';
-import type { Figures } from '../harness/figures.ts';
+import { type Bench, type BenchContext, checkTally, startHighwater } from '../bench.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
-import { Rounds } from '../harness/rounds.ts';
-import { checkTally } from '../load/load-cluster.ts';
 import {
   clientPackages,
   clientPath,
@@ -26,48 +23,30 @@ import {
 } from '../peers/locations.ts';
 import { startNats, startRedis } from '../peers/peer-cluster.ts';
 import type { Request, Sample } from './client-worker.ts';
-import { advantages, presentClients } from './presentation.ts';
 import { type Contender, contenders, groups, type Load, type Server } from './workloads.ts';
 
 type Client = Worker<Request, Sample>;
 
 const rows = groups.flatMap(({ clients, rows }) =>
-  Object.entries(rows).map(([row, [title, load]]) => ({ row, title, load, clients })),
+  Object.entries(rows).map(([row, [, load]]) => ({ row, load, clients })),
 );
 
 export const clientsBench: Bench = {
-  name: 'clients',
   purpose:
     'Our client against other Node clients. Needs "npm run peers -- clients" and redis-server.',
   rows: rows.map(({ row }) => row),
-  goals: rows.flatMap(({ row, title }) => [
-    {
-      key: `${row}_cpu_us_advantage`,
-      goal: { atLeast: 1 },
-      meaning: `${title}: the lowest CPU of another client, divided by ours`,
-    },
-    ...(row.startsWith('worked')
-      ? [
-          {
-            key: `${row}_per_s_advantage`,
-            goal: { atLeast: 3 },
-            meaning: `${title}: our rate divided by BullMQ's`,
-          },
-        ]
-      : []),
-  ]),
-  present: presentClients,
-  run: measure,
+  measure,
 };
 
-async function measure(context: BenchContext): Promise<BenchOutcome> {
+async function measure(context: BenchContext) {
+  const { run } = context;
   requireInstalled(imageNode);
   const skipped: Record<string, string> = {};
   for (const contender of contenders) {
     const reason = findMissing(contender);
     if (reason === undefined) continue;
     skipped[contender.name] = reason;
-    context.progress(`skipping ${contender.label}: ${reason}`);
+    context.note(`Skipping ${contender.label}: ${reason}`);
   }
   await using testbed = new Testbed(context);
   const selected = rows
@@ -85,14 +64,10 @@ async function measure(context: BenchContext): Promise<BenchOutcome> {
           ]),
       ),
     );
-  const rounds = new Rounds(context);
   // A new workload can deoptimize the code of an earlier one, so all of them are warmed up first.
-  for (const row of selected) await rounds.warmUp(1, row);
+  for (const row of selected) await run.warmUp(1, row);
   const roundCount = context.isQuick ? 1 : 3;
-  for (const row of selected) await rounds.measure(roundCount, row);
-  const outcome = rounds.summarize(advantages(rounds.summarize().figures));
-  for (const { key } of clientsBench.goals)
-    if (!(key in outcome.figures)) skipped[key] = 'the row or its other clients did not run';
+  for (const row of selected) await run.measure(roundCount, row);
   const packages = Object.values(clientPackages).flatMap((versions) => Object.entries(versions));
   const versions = [
     `Node ${imageNodeVersion}`,
@@ -100,7 +75,12 @@ async function measure(context: BenchContext): Promise<BenchOutcome> {
     `NATS ${natsVersion}`,
     `Redis ${redisVersion() ?? 'missing'}`,
   ];
-  return { ...outcome, skipped, parity: { node_flags: 'none', rounds: roundCount, versions } };
+  const missing = Object.keys(skipped).join(', ');
+  return {
+    rounds: String(roundCount),
+    versions: versions.join(', '),
+    ...(missing && { Skipped: missing }),
+  };
 }
 
 /** Our own client is not a peer, and comes from this checkout's build. */
@@ -209,16 +189,15 @@ class Testbed implements AsyncDisposable {
   }
 
   async #start(server: Server): Promise<readonly string[]> {
-    const directory = await this.#context.freshDirectory(server);
     if (server === 'nats' || server === 'redis') {
-      const peer = await (server === 'nats' ? startNats : startRedis)(directory);
+      const peer = await (server === 'nats' ? startNats : startRedis)(this.#context.directory);
       this.#stops.push(() => peer[Symbol.asyncDispose]());
       return peer.brokers;
     }
     const nodes = server === 'cluster' ? 3 : 1;
-    const cluster = await ProcessCluster.start({ nodes, directory, execPath: imageNode });
-    this.#stops.push(() => cluster.stop());
-    return cluster.brokers;
+    const local = await startHighwater(this.#context, { nodes, execPath: imageNode });
+    this.#stops.push(() => local[Symbol.asyncDispose]());
+    return local.processes.brokers;
   }
 }
 

@@ -4,6 +4,7 @@
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import type { Figures } from '../../broker/tools/bench/result.ts';
 import { runOpenLoop, sharedNow } from '../../client/cli/load/open-loop.ts';
 import {
   dueTimeOf,
@@ -14,7 +15,6 @@ import {
 } from '../../client/cli/load/records.ts';
 import { serveWorker } from '../../client/cli/load/worker.ts';
 import { median } from '../../client/cli/report/figures.ts';
-import type { Figures } from '../harness/figures.ts';
 import type { Adapter, Job, QuietLoad, ReadLoad, WriteLoad } from './workloads.ts';
 
 export type Request =

@@ -1,28 +1,27 @@
 /** Turns the figures of `clients` into the tables of its page. */
+
+import { type BenchResult, type Spread, spreadOf } from '../../broker/tools/bench/result.ts';
 import { formatFigure } from '../../client/cli/report/figures.ts';
-import type { BenchOutcome, Presentation } from '../harness/bench.ts';
-import type { Figures } from '../harness/figures.ts';
-import { formatRange, markdownTable } from '../harness/report.ts';
+import { formatCell, markdownTable } from '../harness/presentation.ts';
 import { type Group, groups } from './workloads.ts';
 
 /** One figure of one workload, for every client. */
 interface Line {
   readonly group: Group;
   readonly title: string;
-  /** The keys of the clients' figures, ours first. */
-  readonly keys: readonly string[];
-  readonly advantageKey: string;
+  /** The clients' figures, ours first. */
+  readonly spreads: readonly (Spread | undefined)[];
   /** The other client with the best median, and how many times better ours is. */
   readonly rival: { readonly label: string; readonly advantage: number } | undefined;
 }
 
-function measuredLines(figures: Figures): Line[] {
+function measuredLines(result: BenchResult): Line[] {
   return groups.flatMap((group) => {
     const units = { per_s: `${group.unit}s/s`, ms: 'ms', cpu_us: `CPU µs/${group.unit}` };
     return Object.entries(group.rows).flatMap(([row, [title]]) =>
       Object.entries(units).flatMap(([figure, unit]) => {
-        const keys = group.clients.map(({ name }) => `${row}_${name}_${figure}`);
-        const [ours, ...others] = keys.map((key) => figures[key]);
+        const spreads = group.clients.map(({ name }) => spreadOf(result, `${row}_${name}`, figure));
+        const [ours, ...others] = spreads.map((spread) => spread?.median);
         if (ours === undefined) return [];
         const [rival] = group.clients
           .slice(1)
@@ -32,31 +31,14 @@ function measuredLines(figures: Figures): Line[] {
             return [{ label, advantage: figure === 'per_s' ? ours / theirs : theirs / ours }];
           })
           .sort((a, b) => a.advantage - b.advantage);
-        return [
-          {
-            group,
-            title: `${title} (${unit})`,
-            keys,
-            advantageKey: `${row}_${figure}_advantage`,
-            rival,
-          },
-        ];
+        return [{ group, title: `${title} (${unit})`, spreads, rival }];
       }),
     );
   });
 }
 
-/** Returns how many times better our median is than the best of the others, for each figure. */
-export function advantages(figures: Figures): Figures {
-  return Object.fromEntries(
-    measuredLines(figures).flatMap(({ advantageKey, rival }) =>
-      rival === undefined ? [] : [[advantageKey, rival.advantage]],
-    ),
-  );
-}
-
-export function presentClients(outcome: BenchOutcome): Presentation {
-  const lines = measuredLines(outcome.figures);
+export function presentClients(result: BenchResult): string {
+  const lines = measuredLines(result);
   const tables = groups.map((group) => {
     const flushes = group.flushes === undefined ? [] : [group.flushes];
     const header = [
@@ -67,12 +49,12 @@ export function presentClients(outcome: BenchOutcome): Presentation {
     ];
     const rows = lines
       .filter((line) => line.group === group)
-      .map(({ title, keys, rival }) => {
+      .map(({ title, spreads, rival }) => {
         const advantage = formatFigure(rival?.advantage);
         return [
           title,
           ...flushes,
-          ...keys.map((key) => formatRange(outcome, key).replace(' ', '<br>')),
+          ...spreads.map((spread) => formatCell(spread).replace(' ', '<br>')),
           isLost(rival) ? `**${advantage}**` : advantage,
         ];
       });
@@ -85,8 +67,7 @@ export function presentClients(outcome: BenchOutcome): Presentation {
     losses.length === 0
       ? `No other client has a better median in any of the ${lines.length} rows.`
       : `Another client has a better median in ${losses.length} of the ${lines.length} rows:\n\n${losses.join('\n')}`;
-  const versions = `Measured with ${[outcome.parity['versions']].flat().join(', ')}.`;
-  return { charts: [], summary: [verdict, ...tables, versions].join('\n\n') };
+  return [verdict, ...tables, `Measured with ${result.conditions['versions']}.`].join('\n\n');
 }
 
 function isLost(rival: Line['rival']): boolean {

@@ -1,16 +1,14 @@
 /**
- * Compares Highwater with Apache Kafka and NATS JetStream. In the names of figures, `kafka` and
- * `same_client` are Kafka and Highwater under franz-go, `image` is the latter on the container image's
- * version of Node, and `own_client` is Highwater under its own client.
+ * Compares Highwater with Apache Kafka and NATS JetStream. A row is named after its load and its system:
+ * `highwater` runs on the container image's Node, `this_node` on the Node that runs the benchmark, and both
+ * get franz-go like `kafka`. `own_client` is the first of them under its own client.
  */
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
-import type { Bench, BenchContext, Goal, Parity } from '../harness/bench.ts';
-import type { Figures } from '../harness/figures.ts';
-import { waitForQuietMachine } from '../harness/page-cache.ts';
-import { HeapProbe } from '../harness/request-costs.ts';
-import { type Contenders, Rounds } from '../harness/rounds.ts';
-import { driverNote, driverValueBytes } from '../load/driver.ts';
-import { LoadCluster, warmUpLoad } from '../load/load-cluster.ts';
+import type { Figures } from '../../broker/tools/bench/result.ts';
+import type { Contenders } from '../../broker/tools/bench/run.ts';
+import { type Bench, type BenchContext } from '../bench.ts';
+import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
+import { finishWriteback, waitForQuietMachine } from '../harness/page-cache.ts';
+import { driverNote } from '../peers/driver.ts';
 import {
   driverProgram,
   imageNode,
@@ -20,8 +18,8 @@ import {
   requireInstalled,
 } from '../peers/locations.ts';
 import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cluster.ts';
-import { presentComparison } from './presentation.ts';
-import { type Flush, partitionCount, System } from './system.ts';
+import { compareRegions, regionsNote } from './regions.ts';
+import { type Flush, partitionCount, System, startSystem } from './system.ts';
 import {
   isWorkload,
   type WorkloadName,
@@ -31,387 +29,240 @@ import {
 } from './workloads.ts';
 
 /**
- * Each row is a workload or a method of `Comparison`. The many small requests of the first rows warm up
- * the code that later rows use. A restarted node is cold, so `failover` comes last.
+ * Each of these is a workload or a method of `Comparison`. The many small requests of the first warm up
+ * the code that later ones use. A restarted node is cold, so `failover` is the last on these clusters.
  */
-const rows = [
+const loads = [
   ...workloadNames,
   'transactions',
-  'throughput',
+  'bulk',
   'flushed',
   'latency',
   'queue',
   'nats',
   'failover',
 ] as const;
-type Row = (typeof rows)[number];
 
-/** The figures of each workload that are divided by Kafka's, with the goal for that ratio. */
-const workloadGoals: Record<WorkloadName, Record<string, Goal['goal']>> = {
-  awaited: { per_s: { atLeast: 2 } },
-  awaited_flushed: { per_s: { atLeast: 1.5 } },
-  keyed: { per_s: { atLeast: 1.5 }, read_per_s: { atLeast: 1 } },
-  lz4: { per_s: { atLeast: 1.5 } },
-  zstd: { per_s: { atLeast: 1.5 } },
-  quiet: { p50_ms: { atMost: 1 }, p99_ms: { atMost: 1 } },
-  busy: { p50_ms: { atMost: 1 }, p99_ms: { atMost: 1 } },
-};
-
-const goals: ReadonlyArray<Goal & { readonly row: Row }> = [
-  ...workloadNames.flatMap((row) =>
-    Object.entries(workloadGoals[row]).map(([figure, goal]) => ({
-      row,
-      key: `${row}_${figure}_vs_kafka`,
-      goal,
-      meaning: `${figure.endsWith('per_s') ? 'records per second' : 'time from producer to consumer'} ÷ Kafka`,
-    })),
-  ),
-  {
-    row: 'throughput',
-    key: 'same_client_produce_vs_kafka',
-    goal: { atLeast: 1.5 },
-    meaning: 'write throughput ÷ Kafka, both with franz-go',
-  },
-  {
-    row: 'throughput',
-    key: 'same_client_consume_vs_kafka',
-    goal: { atLeast: 1 },
-    meaning: 'read throughput ÷ Kafka, both with franz-go',
-  },
-  {
-    row: 'throughput',
-    key: 'os_1KB_vs_kafka_best',
-    goal: { atLeast: 2 },
-    meaning: 'write throughput with our client ÷ Kafka with franz-go',
-  },
-  {
-    row: 'throughput',
-    key: 'consume_1KB_vs_kafka',
-    goal: { atLeast: 1 },
-    meaning: 'read throughput with our client ÷ Kafka with franz-go',
-  },
-  {
-    row: 'flushed',
-    key: 'ack_1KB_vs_kafka_best',
-    goal: { atLeast: 2 },
-    meaning: 'flushed write throughput with our client ÷ Kafka with franz-go',
-  },
-  {
-    row: 'latency',
-    key: 'same_client_p99_vs_kafka',
-    goal: { atMost: 1 },
-    meaning: 'p99 time to acknowledgement ÷ Kafka',
-  },
-  {
-    row: 'transactions',
-    key: 'transactions_vs_kafka',
-    goal: { atLeast: 1 },
-    meaning: 'commits per second ÷ Kafka',
-  },
-  {
-    row: 'queue',
-    key: 'queue_vs_kafka',
-    goal: { atLeast: 1 },
-    meaning: 'records that a share group acknowledges per second ÷ Kafka',
-  },
-  {
-    row: 'failover',
-    key: 'same_client_kill_gap_ms',
-    goal: { atMost: 1000 },
-    meaning: 'longest gap between acknowledgements when the leader is killed',
-  },
-];
-
-const parity: Parity = {
+const conditions = {
   clusters:
     'three nodes each, three replicas, on one machine with the client; idle clusters keep running',
-  records: `1,024 random bytes, no key, ${partitionCount} partitions, a new topic per round`,
-  node_flags: 'none, apart from the probe that reads the heap statistics of the nodes',
+  records: `1,024 random bytes, no key, ${partitionCount} partitions, a new topic per round, which is read back`,
   ...workloadNotes,
-  same_client: driverNote,
-  image: `the same build on Node ${imageNodeVersion}, under franz-go`,
+  client: driverNote,
+  highwater: `Node ${imageNodeVersion}, with no flags apart from the probe that reads the heap statistics`,
   own_client: 'sendBatch with 32 MiB in flight; a group consumer that iterates over records',
-  kafka: [kafkaVersion, jvmFlags.join(' '), ...kafkaSettings],
+  kafka: kafkaVersion,
+  kafka_settings: [...jvmFlags, ...kafkaSettings].join(' '),
   warm_up:
-    'small batches, then Kafka: 3 to 6 rounds, until two agree within 15%; Highwater: 2 rounds per client',
-  throughput: '1 GB per round, acknowledged from the page cache, and read from it after writeback',
+    'small batches, then Kafka: 3 to 6 rounds, until two agree within 15%; Highwater: 2 rounds',
+  bulk: '1 GB per round, acknowledged from the page cache, and read from it after writeback',
   flushed: 'the same with flush=ack on Highwater and flush.messages=1 on Kafka',
   latency:
-    'open loop at half the throughput of the slower system; includes the linger, but not the first second',
+    'open loop at half the throughput of the slowest system; includes the linger, but not the first second',
   transactions:
     'one producer, 10 records over 3 partitions with flush=os; coordinator logs at their default durability',
   queue:
-    '8 share consumers drain 1 GB (250 MB with --quick) and accept every record; a new group per round, at its defaults',
-  nats: `${natsVersion}, nats.go, 6 file streams, an acknowledgement per message, 8,192 in flight; 250 MB per round with --quick; not interleaved`,
+    '8 share consumers drain 1 GB (250 MB with --quick) and accept every record; both sides flush their share state',
+  nats: `${natsVersion}, nats.go, 6 file streams, fast batch publishing; 250 MB per round with --quick; not interleaved`,
   failover:
     'one partition, 1,000 records/s, client and failure detection at their defaults, metadata older than 5 s; Kafka has one trial with --quick',
-  checked: 'every round is read back, and its record count and fingerprints must match',
+  regions: regionsNote,
 };
 
 export const compareBench: Bench = {
-  name: 'compare',
   purpose: 'Highwater against a warm Apache Kafka, and NATS JetStream. Run "npm run peers" first.',
-  goals,
-  rows,
-  present: presentComparison,
-  async run(context) {
-    requireInstalled(driverProgram);
-    requireInstalled(imageNode);
-    context.progress('starting Kafka');
-    await using kafka = await startKafka(await context.freshDirectory('kafka'));
-    context.progress('starting Highwater');
-    const probe = new HeapProbe();
-    await using ours = await LoadCluster.start(
-      await context.freshDirectory('highwater'),
-      context.invalid,
-      { ...probe.options, clientFlags: [] },
-    );
-    await using image = await startOnImageNode(context);
-    const rounds = new Rounds(context);
-    const systems = {
-      same_client: new System('highwater', probe.attach(ours.cluster)),
-      kafka: new System('kafka', kafka),
-      image: image.system,
-    };
-    await systems.same_client.createResidentTopic();
-    await systems.image.createResidentTopic();
-    const comparison = new Comparison(context, rounds, ours, systems);
-    for (const row of rows.filter((name) => context.rows.includes(name))) {
-      context.progress(`row ${row}`);
-      await (isWorkload(row) ? comparison.workload(row) : comparison[row]()).catch(
-        (error: unknown) => context.invalid(`${row}: ${String(error)}`),
+  rows: [...loads, 'regions'],
+  async measure(context) {
+    const { run, rows, isQuick, scale } = context;
+    for (const path of [driverProgram, imageNode]) requireInstalled(path);
+    const size = { rounds: isQuick ? 3 : 7, seconds: (isQuick ? 6 : 20) * scale };
+    if (loads.some((name) => rows.includes(name))) await compareOnLoopback(context, size);
+    if (rows.includes('regions'))
+      await compareRegions(context, size.rounds, size.seconds).catch((error: unknown) =>
+        run.invalid(`regions: ${String(error)}`),
       );
-    }
-    const unselected = goals.filter(({ row }) => !context.rows.includes(row));
-    const skipped = Object.fromEntries(
-      unselected.map(({ key }) => [key, 'not selected by --rows']),
-    );
-    return { ...rounds.summarize(), parity, skipped };
+    return conditions;
   },
 };
 
-async function startOnImageNode(context: BenchContext) {
-  const probe = new HeapProbe();
-  const directory = await context.freshDirectory('image');
-  const options = { nodes: 3, directory, execPath: imageNode, ...probe.options };
-  const cluster = await ProcessCluster.start(options);
-  const system = new System('highwater', probe.attach(cluster));
-  return { system, [Symbol.asyncDispose]: () => cluster.stop() };
+interface Size {
+  readonly rounds: number;
+  /** The length of a timed round. */
+  readonly seconds: number;
+}
+
+async function compareOnLoopback(context: BenchContext, size: Size): Promise<void> {
+  await using kafka = await startKafka(context.directory);
+  await using image = await startSystem(context, { execPath: imageNode });
+  await using current = await startSystem(context);
+  await using ownClient = await openOwnClient(context, image.local, []);
+  const systems = {
+    highwater: image.system,
+    kafka: new System('kafka', kafka),
+    this_node: current.system,
+  };
+  const comparison = new Comparison(context, size, systems, ownClient);
+  for (const load of loads.filter((name) => context.rows.includes(name)))
+    await (isWorkload(load) ? comparison.workload(load) : comparison[load]()).catch(
+      (error: unknown) => context.run.invalid(`${load}: ${String(error)}`),
+    );
 }
 
 /** Kafka is in the middle, so that it runs next to both systems that are compared with it. */
-const everySystem = ['same_client', 'kafka', 'image'] as const;
-const highwaterSystems = ['same_client', 'image'] as const;
+const everySystem = ['highwater', 'kafka', 'this_node'] as const;
+const ours = ['highwater', 'this_node'] as const;
 type SystemName = (typeof everySystem)[number];
 type Round = (system: System) => Promise<Figures>;
 
 class Comparison {
   readonly #context: BenchContext;
-  readonly #rounds: Rounds;
-  readonly #load: LoadCluster;
+  readonly #size: Size;
   readonly #systems: Readonly<Record<SystemName, System>>;
-  readonly #roundCount: number;
-  /** The size of a throughput round. */
-  readonly #records: number;
-  /** The size of a round in the rows that pay for each record. */
-  readonly #shortRoundRecords: number;
-  /** The length of a timed round. */
-  readonly #seconds: number;
+  readonly #ownClient: OwnClient;
+  /** The size of a bulk round, and of one in the rows that pay for each record. */
+  readonly #records: { readonly bulk: number; readonly short: number };
   #isWarm = false;
 
   constructor(
     context: BenchContext,
-    rounds: Rounds,
-    load: LoadCluster,
+    size: Size,
     systems: Readonly<Record<SystemName, System>>,
+    ownClient: OwnClient,
   ) {
+    const bulk = Math.ceil(1_000_000 * context.scale);
     this.#context = context;
-    this.#rounds = rounds;
-    this.#load = load;
+    this.#size = size;
     this.#systems = systems;
-    this.#roundCount = context.isQuick ? 3 : 7;
-    this.#records = Math.ceil(1_000_000 * context.scale);
-    this.#shortRoundRecords = Math.ceil(this.#records / (context.isQuick ? 4 : 1));
-    this.#seconds = (context.isQuick ? 6 : 20) * context.scale;
+    this.#ownClient = ownClient;
+    this.#records = { bulk, short: Math.ceil(bulk / (context.isQuick ? 4 : 1)) };
   }
 
   async workload(name: WorkloadName): Promise<void> {
-    const rounds = this.#rounds;
+    const { run } = this.#context;
     const lasting =
       (length: number): Round =>
       (system) =>
-        system.run(workloads[name], length * this.#seconds);
+        system.run(workloads[name], length * this.#size.seconds);
     // Kafka's rate of small requests rises so slowly that rounds agree long before it is warm.
-    if (name === 'awaited')
-      await rounds.warmUp(1, {
-        ...this.#contenders(highwaterSystems, 'long_load', lasting(3)),
-        ...this.#contenders(['kafka'], 'long_load', lasting(25)),
-      });
-    await rounds.warmUpUntilStable(
-      'cpu_us_per_record',
-      this.#contenders(['kafka'], name, lasting(1)),
-    );
-    await rounds.warmUp(2, this.#contenders(highwaterSystems, name, lasting(1)));
-    await rounds.measure(this.#roundCount, this.#contenders(everySystem, name, lasting(1)));
-    for (const figure of Object.keys(workloadGoals[name]))
-      this.#addRatios(`${name}_${figure}_vs_kafka`, `${name}_${figure}`);
+    if (name === 'awaited') await this.#warmUpLonger(name, lasting(3), lasting(25));
+    await run.warmUpUntilStable('cpu_us_per_record', this.#rows(['kafka'], name, lasting(1)));
+    await run.warmUp(2, this.#rows(ours, name, lasting(1)));
+    await this.#measure(name, this.#rows(everySystem, name, lasting(1)));
   }
 
-  async throughput(): Promise<void> {
-    const rounds = this.#rounds;
-    await this.#warmUp();
-    await rounds.measure(this.#roundCount, this.#throughputRounds('os'));
-    this.#addRatios('same_client_produce_vs_kafka', 'produce_MB_per_s');
-    this.#addRatios('same_client_consume_vs_kafka', 'consume_MB_per_s');
-    rounds.addRatio(
-      'os_1KB_vs_kafka_best',
-      'own_client_produce_MB_per_s',
-      'kafka_produce_MB_per_s',
-    );
-    rounds.addRatio(
-      'consume_1KB_vs_kafka',
-      'own_client_consume_MB_per_s',
-      'kafka_consume_MB_per_s',
-    );
-  }
-
-  async latency(): Promise<void> {
-    const rounds = this.#rounds;
-    const seconds = this.#seconds;
-    if (!this.#context.rows.includes('throughput')) await this.throughput();
-    const rate =
-      Math.min(...everySystem.map((name) => rounds.median(`${name}_produce_MB_per_s`))) / 2;
-    if (Number.isNaN(rate)) throw new Error('the rate depends on the throughput row, which failed');
-    const round: Round = (system) => system.latency(rate, seconds);
-    // A light load makes as many requests, and leaves CPU time for the JIT compilers.
-    await rounds.warmUp(1, {
-      ...this.#contenders(highwaterSystems, 'light_load', (system) =>
-        system.latency(rate / 4, seconds),
-      ),
-      ...this.#contenders(['kafka'], 'light_load', (system) =>
-        system.latency(rate / 4, 5 * seconds),
-      ),
-    });
-    await rounds.warmUp(1, this.#contenders(everySystem, 'latency', round));
-    await rounds.measure(
-      this.#roundCount,
-      this.#contenders(everySystem, 'latency', async (system) => {
-        await waitForQuietMachine(this.#load.cluster.directory, seconds * 1000);
-        return round(system);
-      }),
-    );
-    this.#addRatios('same_client_p99_vs_kafka', 'latency_p99_ms');
+  async bulk(): Promise<void> {
+    await this.#warmUpBulk();
+    await this.#measure('bulk', this.#bulkRows('bulk', 'os'));
   }
 
   async flushed(): Promise<void> {
-    const { same_client, kafka, image, own_client } = this.#throughputRounds('ack');
-    await this.#warmUp();
-    await this.#rounds.warmUp(1, { kafka_flushed: kafka });
-    await this.#rounds.measure(this.#roundCount, {
-      own_client_flushed: own_client,
-      kafka_flushed: kafka,
-      same_client_flushed: same_client,
-      image_flushed: image,
+    await this.#warmUpBulk();
+    const rows = this.#bulkRows('flushed', 'ack');
+    await this.#context.run.warmUp(1, rows);
+    await this.#measure('flushed', rows);
+  }
+
+  async latency(): Promise<void> {
+    const { run, rows, directory } = this.#context;
+    const { seconds } = this.#size;
+    if (!rows.includes('bulk')) await this.bulk();
+    const rate = Math.min(...everySystem.map((name) => run.median(`bulk_${name}`, 'MB_per_s'))) / 2;
+    if (Number.isNaN(rate)) throw new Error('the rate depends on the bulk row, which failed');
+    // A light load makes as many requests, and leaves CPU time for the JIT compilers.
+    const light =
+      (length: number): Round =>
+      (system) =>
+        system.latency(rate / 4, length * seconds);
+    await this.#warmUpLonger('latency', light(1), light(5));
+    const contenders = this.#rows(everySystem, 'latency', async (system) => {
+      await waitForQuietMachine(directory, seconds * 1000);
+      return system.latency(rate, seconds);
     });
-    this.#rounds.addRatio(
-      'ack_1KB_vs_kafka_best',
-      'own_client_flushed_produce_MB_per_s',
-      'kafka_flushed_produce_MB_per_s',
-    );
+    await run.warmUp(1, contenders);
+    await this.#measure('latency', contenders);
   }
 
   async transactions(): Promise<void> {
-    const rounds = this.#rounds;
-    const seconds = this.#seconds;
+    const { run } = this.#context;
+    const { seconds } = this.#size;
     const round: Round = (system) => system.transactions(seconds);
     // One producer warms a coordinator so slowly that rounds agree while it is still speeding up.
-    await rounds.warmUp(1, {
-      ...this.#contenders(highwaterSystems, 'many_producers', (system) =>
-        system.transactions(2 * seconds, 8),
-      ),
-      ...this.#contenders(['kafka'], 'many_producers', (system) =>
-        system.transactions(12 * seconds, 8),
-      ),
-    });
-    await rounds.warmUpUntilStable('per_s', this.#contenders(['kafka'], 'transactions', round));
-    await rounds.warmUp(1, this.#contenders(highwaterSystems, 'transactions', round));
-    await rounds.measure(this.#roundCount, this.#contenders(everySystem, 'transactions', round));
-    this.#addRatios('transactions_vs_kafka', 'transactions_per_s');
+    const many =
+      (length: number): Round =>
+      (system) =>
+        system.transactions(length * seconds, 8);
+    await this.#warmUpLonger('transactions', many(2), many(12));
+    await run.warmUpUntilStable('per_s', this.#rows(['kafka'], 'transactions', round));
+    await run.warmUp(1, this.#rows(ours, 'transactions', round));
+    await this.#measure('transactions', this.#rows(everySystem, 'transactions', round));
   }
 
   async queue(): Promise<void> {
-    const rounds = this.#rounds;
-    const prepare = (name: SystemName) => this.#systems[name].prepareQueue(this.#shortRoundRecords);
-    const contenders = {
-      same_client_queue: await prepare('same_client'),
-      kafka_queue: await prepare('kafka'),
-      image_queue: await prepare('image'),
-    };
-    await rounds.warmUp(5, contenders);
-    await rounds.warmUpUntilStable('per_s', { kafka_queue: contenders.kafka_queue });
-    await rounds.measure(this.#roundCount, contenders);
-    this.#addRatios('queue_vs_kafka', 'queue_per_s');
+    const { run } = this.#context;
+    for (const name of everySystem) await this.#systems[name].fillQueue(this.#records.short);
+    const round: Round = (system) => system.drainQueue();
+    await run.warmUp(5, this.#rows(everySystem, 'queue', round));
+    await run.warmUpUntilStable('per_s', this.#rows(['kafka'], 'queue', round));
+    await this.#measure('queue', this.#rows(everySystem, 'queue', round));
   }
 
   /** NATS is compiled ahead of time, so it needs no warm-up, and shorter rounds are fair to it. */
   async nats(): Promise<void> {
-    await using cluster = await startNats(await this.#context.freshDirectory('nats'));
+    await using cluster = await startNats(this.#context.directory);
     const nats = new System('nats', cluster);
-    const records = this.#shortRoundRecords;
-    await this.#rounds.measure(this.#roundCount, {
-      nats: () => nats.throughput(records, 'os'),
-      nats_awaited: () => nats.run(workloads.awaited, this.#seconds),
+    await this.#context.run.measure(this.#size.rounds, {
+      bulk_nats: () => nats.throughput(this.#records.short, 'os'),
+      awaited_nats: () => nats.run(workloads.awaited, this.#size.seconds),
     });
   }
 
   async failover(): Promise<void> {
+    const { run, isQuick } = this.#context;
     const round: Round = (system) => system.killLeader();
-    await this.#rounds.measure(this.#roundCount, this.#contenders(highwaterSystems, 'kill', round));
+    await run.measure(this.#size.rounds, this.#rows(ours, 'failover', round));
     // Kafka's gap is set by its session timeout, and each trial takes about half a minute.
-    await this.#rounds.measure(
-      this.#context.isQuick ? 1 : 3,
-      this.#contenders(['kafka'], 'kill', round),
-    );
+    await run.measure(isQuick ? 1 : 3, this.#rows(['kafka'], 'failover', round));
   }
 
-  async #warmUp(): Promise<void> {
+  async #warmUpBulk(): Promise<void> {
     if (this.#isWarm) return;
-    const { kafka, ...ours } = this.#throughputRounds('os');
+    const { run } = this.#context;
+    const { bulk_kafka: kafka, ...others } = this.#bulkRows('bulk', 'os');
     // Both sides start with many small batches, because JIT compilers count calls and not bytes.
-    await this.#load.warmUp(warmUpLoad(this.#context));
-    const smallBatches: Round = (system) =>
-      system.throughput(Math.ceil(this.#records / 10), 'os', 16 * 1024);
-    await this.#rounds.warmUp(1, this.#contenders(everySystem, 'small_batches', smallBatches));
-    await this.#rounds.warmUpUntilStable('produce_MB_per_s', { kafka });
-    await this.#rounds.warmUp(2, ours);
+    const small: Round = (system) =>
+      system.throughput(Math.ceil(this.#records.bulk / 10), 'os', 16 * 1024);
+    await run.warmUp(1, this.#rows(everySystem, 'bulk', small));
+    await run.warmUpUntilStable('MB_per_s', kafka ? { bulk_kafka: kafka } : {});
+    await run.warmUp(2, others);
     this.#isWarm = true;
   }
 
-  /** Kafka runs next to the two contenders whose ratios are in the headline. */
-  #throughputRounds(flush: Flush) {
-    const shape = { partitions: partitionCount, flush, valueBytes: driverValueBytes };
-    const round = (name: SystemName) => () => this.#systems[name].throughput(this.#records, flush);
+  #warmUpLonger(load: string, onOurs: Round, onKafka: Round): Promise<void> {
+    const rows = { ...this.#rows(ours, load, onOurs), ...this.#rows(['kafka'], load, onKafka) };
+    return this.#context.run.warmUp(1, rows);
+  }
+
+  #bulkRows(load: string, flush: Flush): Contenders {
+    const request = { onWritten: finishWriteback, readsInGroup: true };
+    const ownLoad = { flush, batchBytes: 1024 * 1024, windowBytes: 32 * 1024 * 1024 };
     return {
-      image: round('image'),
-      same_client: round('same_client'),
-      kafka: round('kafka'),
-      own_client: () =>
-        this.#load.withTopic(shape, (topic) =>
-          this.#load.produceAndConsume(topic, this.#records, 32 * 1024 * 1024),
-        ),
+      [`${load}_own_client`]: () => this.#ownClient.take(1.12e9, ownLoad, request),
+      ...this.#rows(everySystem, load, (system) => system.throughput(this.#records.bulk, flush)),
     };
   }
 
-  /** Returns a contender called `<system>_<label>` for each of the named systems. */
-  #contenders(names: readonly SystemName[], label: string, round: Round): Contenders {
+  #rows(names: readonly SystemName[], load: string, round: Round): Contenders {
     return Object.fromEntries(
-      names.map((name) => [`${name}_${label}`, () => round(this.#systems[name])]),
+      names.map((name) => [`${load}_${name}`, () => round(this.#systems[name])]),
     );
   }
 
-  /** Divides `figure` by Kafka's: as `key` on this version of Node, and as `image_<key>` on the image's. */
-  #addRatios(key: string, figure: string): void {
-    this.#rounds.addRatio(key, `same_client_${figure}`, `kafka_${figure}`);
-    this.#rounds.addRatio(`image_${key}`, `image_${figure}`, `kafka_${figure}`);
+  /** Also divides each rate by Kafka's in the same round. */
+  async #measure(load: string, rows: Contenders): Promise<void> {
+    const { run } = this.#context;
+    await run.measure(this.#size.rounds, rows);
+    for (const row of Object.keys(rows).filter((name) => !name.endsWith('kafka')))
+      for (const figure of ['per_s', 'MB_per_s', 'read_per_s', 'read_MB_per_s'])
+        run.addRatio(row, `${figure}_vs_kafka`, figure, `${load}_kafka`);
   }
 }

@@ -1,112 +1,100 @@
-/** Turns the figures of `compare` into the chart and table of the performance page. */
-
+/** Turns a result of `compare` into the chart and the tables of the README and the performance page. */
+import { type BenchResult, spreadOf } from '../../broker/tools/bench/result.ts';
 import { formatFigure } from '../../client/cli/report/figures.ts';
-import type { BenchOutcome, Presentation } from '../harness/bench.ts';
-import { type Figures } from '../harness/figures.ts';
-import { formatRange } from '../harness/report.ts';
+import { formatCell, type Presentation } from '../harness/presentation.ts';
 import { imageNodeVersion } from '../peers/locations.ts';
 
-const imageNodeName = `Node ${Number.parseInt(imageNodeVersion, 10)}`;
+type Line = readonly [load: string, figure: string, title: string];
 
-const systems = [
-  { name: 'same_client', label: 'Highwater, franz-go', color: 0 },
-  { name: 'image', label: `The same on ${imageNodeName}`, color: 2 },
-  { name: 'own_client', label: 'Highwater, own client', color: 4 },
-  { name: 'kafka', label: 'Kafka, franz-go', color: 1 },
-  { name: 'nats', label: 'NATS, nats.go', color: 5 },
+const charted: readonly Line[] = [
+  ['awaited', 'per_s', 'Awaited writes (records/s)'],
+  ['bulk', 'MB_per_s', 'Write (MB/s)'],
+  ['flushed', 'MB_per_s', 'Write, flushed before the ack (MB/s)'],
+  ['bulk', 'read_MB_per_s', 'Read (MB/s)'],
 ];
 
-const charted = {
-  awaited_per_s: 'Awaited writes (records/s)',
-  produce_MB_per_s: 'Write (MB/s)',
-  flushed_produce_MB_per_s: 'Write, flushed before the ack (MB/s)',
-  consume_MB_per_s: 'Read (MB/s)',
-};
-
-const tabulated = {
+const lines: readonly Line[] = [
   ...charted,
-  awaited_flushed_per_s: 'Awaited writes, flushed before the ack (records/s)',
-  keyed_per_s: 'Keyed write (records/s)',
-  keyed_read_per_s: 'Keyed read (records/s)',
-  lz4_per_s: 'Write with lz4 (records/s)',
-  zstd_per_s: 'Write with zstd (records/s)',
-  quiet_p50_ms: 'Producer to consumer when quiet, median (ms)',
-  quiet_p99_ms: 'Producer to consumer when quiet, p99 (ms)',
-  busy_p50_ms: 'Producer to consumer when busy, median (ms)',
-  busy_p99_ms: 'Producer to consumer when busy, p99 (ms)',
-  awaited_cpu_us_per_record: 'Broker CPU per awaited write (µs)',
-  produce_cpu_s_per_GB_nodes: 'Broker CPU to write (s/GB)',
-  consume_cpu_s_per_GB_nodes: 'Broker CPU to read (s/GB)',
-  latency_p50_ms: 'Write latency at half load, median (ms)',
-  latency_p99_ms: 'Write latency at half load, p99 (ms)',
-  transactions_per_s: 'Transactions per second, one producer',
-  queue_per_s: 'Queue records acknowledged per second',
-  kill_gap_ms: 'Write stall when the leader is killed (ms)',
-};
+  ['awaited_flushed', 'per_s', 'Awaited writes, flushed before the ack (records/s)'],
+  ['keyed', 'per_s', 'Keyed write (records/s)'],
+  ['keyed', 'read_per_s', 'Keyed read (records/s)'],
+  ['lz4', 'per_s', 'Write with lz4 (records/s)'],
+  ['zstd', 'per_s', 'Write with zstd (records/s)'],
+  ['quiet', 'p50_ms', 'Producer to consumer when quiet, median (ms)'],
+  ['quiet', 'p99_ms', 'Producer to consumer when quiet, p99 (ms)'],
+  ['busy', 'p50_ms', 'Producer to consumer when busy, median (ms)'],
+  ['busy', 'p99_ms', 'Producer to consumer when busy, p99 (ms)'],
+  ['awaited', 'cpu_us_per_record', 'Broker CPU per awaited write (µs)'],
+  ['bulk', 'cpu_s_per_GB', 'Broker CPU to write (s/GB)'],
+  ['bulk', 'read_cpu_s_per_GB', 'Broker CPU to read (s/GB)'],
+  ['latency', 'p50_ms', 'Write latency at half load, median (ms)'],
+  ['latency', 'p99_ms', 'Write latency at half load, p99 (ms)'],
+  ['transactions', 'per_s', 'Transactions per second, one producer'],
+  ['queue', 'per_s', 'Queue records acknowledged per second'],
+  ['failover', 'gap_ms', 'Write stall when the leader is killed (ms)'],
+  ['regions_one', 'p50_ms', 'Across regions: one write, median (ms)'],
+  ['regions_awaited', 'per_s', 'Across regions: awaited writes (records/s)'],
+  ['regions_quiet', 'p50_ms', 'Across regions: producer to consumer, median (ms)'],
+  ['regions_bulk', 'per_s', 'Across regions: write (records/s of 1 KiB)'],
+  ['regions_transactions', 'p50_ms', 'Across regions: one transaction, median (ms)'],
+];
 
-type Peer = 'kafka' | 'nats';
-
-function beats(peerName: Peer, system: string, figure: string, figures: Figures): boolean {
-  const [ours, peer] = [figures[`${system}_${figure}`], figures[`${peerName}_${figure}`]];
-  if (ours === undefined || peer === undefined) return false;
-  return figure.endsWith('per_s') ? peer > ours : peer < ours;
-}
-
-/** Whether either peer beats Highwater on either version of Node. */
-function isLost(figure: string, figures: Figures): boolean {
-  return ['same_client', 'image'].some(
-    (system) => beats('kafka', system, figure, figures) || beats('nats', system, figure, figures),
-  );
-}
-
-function listWins(peer: Peer, figures: Figures): string {
-  const wins = Object.entries(tabulated).flatMap(([figure, title]) => {
-    const name = `*${title.replace(/ \(.*/, '')}*`;
-    if (beats(peer, 'same_client', figure, figures)) return [name];
-    return beats(peer, 'image', figure, figures) ? [`${name} (only on ${imageNodeName})`] : [];
-  });
-  return wins.join('; ') || 'no row of this run';
-}
+const nodeName = (version: string): string => `Node ${/\d+/.exec(version)?.[0]}`;
 
 /** Leaves out whatever was not measured. */
-export function presentComparison({ figures, samples, parity }: BenchOutcome): Presentation {
-  // A saved report keeps the version that it measured.
-  const [kafkaVersion] = [parity['kafka']].flat();
-  const bars = (figure: string) =>
-    systems.flatMap((system) => {
-      const value = figures[`${system.name}_${figure}`];
-      return value === undefined ? [] : [{ ...system, value }];
+export function presentComparison(result: BenchResult): Presentation {
+  const thisNode = nodeName(result.machine.node);
+  const systems = [
+    { name: 'highwater', label: `Highwater on ${nodeName(imageNodeVersion)}`, color: 0 },
+    { name: 'this_node', label: `On ${thisNode}`, color: 2 },
+    { name: 'own_client', label: 'With its own client', color: 4 },
+    { name: 'kafka', label: 'Kafka', color: 1 },
+    { name: 'nats', label: 'NATS', color: 5 },
+  ];
+  const spread = ([load, figure]: Line, system: string) =>
+    spreadOf(result, `${load}_${system}`, figure);
+  const beats = (peer: string, system: string, line: Line): boolean => {
+    const [own = NaN, theirs = NaN] = [system, peer].map((name) => spread(line, name)?.median);
+    return line[1].endsWith('per_s') ? theirs > own : theirs < own;
+  };
+  const listWins = (peer: string): string => {
+    const wins = lines.flatMap((line) => {
+      const name = `*${line[2].replace(/ \(.*/, '')}*`;
+      if (beats(peer, 'highwater', line)) return [name];
+      return beats(peer, 'this_node', line) ? [`${name} (only on ${thisNode})`] : [];
     });
-  const measured = (titles: Readonly<Record<string, string>>) =>
-    Object.entries(titles).filter(([figure]) => bars(figure).length > 0);
-  const times = (key: string): string => `${figures[key]?.toFixed(2)}×`;
+    return wins.join('; ') || 'no row of this run';
+  };
+  const isLost = (line: Line): boolean =>
+    ['kafka', 'nats'].some(
+      (peer) => beats(peer, 'highwater', line) || beats(peer, 'this_node', line),
+    );
+  const measured = lines.filter((line) => systems.some(({ name }) => spread(line, name)));
+  const table = (shown: readonly Line[], cell: typeof formatCell) => [
+    ['', ...systems.map(({ label }) => label)],
+    ...shown.map((line) => [line[2], ...systems.map(({ name }) => cell(spread(line, name)))]),
+  ];
+  const times = (row: string, figure: string): string =>
+    `${spreadOf(result, row, `${figure}_vs_kafka`)?.median.toFixed(2)}×`;
   return {
     headline: [
-      `Highwater **serves awaited writes at ${times('awaited_per_s_vs_kafka')}, bulk writes at ${times('same_client_produce_vs_kafka')} and reads at ${times('same_client_consume_vs_kafka')}** the speed of`,
-      `a warm Apache Kafka ${kafkaVersion}, when both use the same Kafka client. With its own Node client, it writes at`,
-      `${times('os_1KB_vs_kafka_best')} and reads at ${times('consume_1KB_vs_kafka')}.`,
+      `Highwater **serves awaited writes at ${times('awaited_highwater', 'per_s')}, bulk writes at ${times('bulk_highwater', 'MB_per_s')} and reads at ${times('bulk_highwater', 'read_MB_per_s')}** the speed of`,
+      `a warm Apache Kafka ${result.conditions['kafka']}, when both use the same Kafka client. With its own Node client, it writes at`,
+      `${times('bulk_own_client', 'MB_per_s')} and reads at ${times('bulk_own_client', 'read_MB_per_s')}.`,
     ].join('\n'),
-    summary: `**Where Kafka wins** with the same client: ${listWins('kafka', figures)}.\n\n**Where NATS wins:** ${listWins('nats', figures)}.`,
-    charts: measured(charted).map(([figure, title]) => ({
+    summary: `**Where Kafka wins** with the same client: ${listWins('kafka')}.\n\n**Where NATS wins:** ${listWins('nats')}.`,
+    charts: charted.map((line) => ({
       kind: 'bars',
-      title,
-      bars: bars(figure),
+      title: line[2],
+      bars: systems.flatMap((system) => {
+        const value = spread(line, system.name)?.median;
+        return value === undefined ? [] : { ...system, value };
+      }),
     })),
-    highlights: [
-      ['', ...systems.map(({ label }) => label)],
-      ...measured(tabulated)
-        .filter(([figure]) => figure in charted || isLost(figure, figures))
-        .map(([figure, title]) => [
-          title,
-          ...systems.map(({ name }) => formatFigure(figures[`${name}_${figure}`])),
-        ]),
-    ],
-    table: [
-      ['', ...systems.map(({ label }) => label)],
-      ...measured(tabulated).map(([figure, title]) => [
-        title,
-        ...systems.map(({ name }) => formatRange({ figures, samples }, `${name}_${figure}`)),
-      ]),
-    ],
+    highlights: table(
+      measured.filter((line) => charted.includes(line) || isLost(line)),
+      (cell) => formatFigure(cell?.median),
+    ),
+    table: table(measured, formatCell),
   };
 }

@@ -1,17 +1,18 @@
 /** The rounds of `compare`, which the driver runs in the same way against every system. */
 import { until } from '../../broker/testing/cluster-view.ts';
-import type { Figures } from '../harness/figures.ts';
-import { diskMegabytes } from '../harness/machine.ts';
+import type { ProcessClusterOptions } from '../../broker/testing/process-cluster.ts';
+import type { Figures } from '../../broker/tools/bench/result.ts';
+import { type BenchContext, checkTally, startHighwater } from '../bench.ts';
+import { cpuSecondsOfAll, diskMegabytes } from '../harness/machine.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
-import { type MeasuredCluster, measureCosts } from '../harness/request-costs.ts';
+import { HeapProbe, type MeasuredCluster, measureCosts } from '../harness/request-costs.ts';
 import {
   type DriverOptions,
   type DriverResult,
   type DriverTopic,
   drive,
   driverValueBytes,
-} from '../load/driver.ts';
-import { checkTally, cpuSecondsOfAll, measureWriteAndRead } from '../load/load-cluster.ts';
+} from '../peers/driver.ts';
 
 export type Flush = 'os' | 'ack';
 
@@ -36,6 +37,7 @@ export interface Workload {
 
 interface Cluster extends MeasuredCluster {
   readonly brokers: readonly string[];
+  readonly prefix?: DriverTopic['prefix'];
   /** In the order of their IDs, which start at 1. */
   readonly nodes: readonly SystemNode[];
 }
@@ -55,10 +57,23 @@ const killAtSecond = 6;
 /** Allows for the growth of internal topics while waiting for a deletion. */
 const leftoverMegabytes = 200;
 
+/** Starts three Highwater nodes that report their heap statistics. */
+export async function startSystem(
+  context: BenchContext,
+  options: Partial<ProcessClusterOptions> = {},
+) {
+  const probe = new HeapProbe();
+  const local = await startHighwater(context, { ...options, ...probe.options });
+  const system = new System('highwater', probe.attach(local.processes));
+  await system.createResidentTopic();
+  return { local, system, [Symbol.asyncDispose]: () => local[Symbol.asyncDispose]() };
+}
+
 export class System {
   readonly #kind: keyof typeof flushSettings;
   readonly #cluster: Cluster;
   #topics = 0;
+  #queue: { topic: DriverTopic; written: DriverResult } | undefined;
 
   constructor(kind: keyof typeof flushSettings, cluster: Cluster) {
     this.#kind = kind;
@@ -68,13 +83,14 @@ export class System {
   /** Writes `records` as fast as possible, and then reads them. A `batchBytes` of 0 is the client's default. */
   throughput(records: number, flush: Flush, batchBytes = 0): Promise<Figures> {
     const limit = { 'batch-bytes': batchBytes, 'fetch-bytes': batchBytes };
-    const toTransfer = (result: DriverResult) => ({ ...result, tally: result });
-    return this.#withTopic(partitionCount, flush, (topic) =>
-      measureWriteAndRead(this.#cluster.nodes, driverValueBytes, {
-        write: () => drive('produce', topic, { records, ...limit }).then(toTransfer),
-        read: () => drive('consume', topic, limit).then(toTransfer),
-      }),
-    );
+    return this.#withTopic(partitionCount, flush, async (topic) => {
+      const written = await this.#transfer(() => drive('produce', topic, { records, ...limit }));
+      // An unmeasured read warms up that path while writeback finishes.
+      await Promise.all([finishWriteback(), drive('consume', topic, limit)]);
+      const read = await this.#transfer(() => drive('consume', topic, limit));
+      checkTally(written.result, read.result);
+      return { ...written.figures, ...asRead(read.figures) };
+    });
   }
 
   run(workload: Workload, seconds: number): Promise<Figures> {
@@ -132,14 +148,21 @@ export class System {
     };
   }
 
-  /** Fills a topic, and returns a round in which a new share group acknowledges all its records. */
-  async prepareQueue(records: number): Promise<() => Promise<Figures>> {
-    const { topic, written } = await this.#fillTopic(records);
-    return async () => {
-      const acknowledged = await drive('share', topic, { clients: shareConsumers });
-      checkTally(written, acknowledged);
-      return { per_s: acknowledged.records / acknowledged.seconds };
-    };
+  async fillQueue(records: number): Promise<void> {
+    this.#queue = await this.#fillTopic(records);
+  }
+
+  /** Has a new share group acknowledge all records of the filled topic. */
+  async drainQueue(): Promise<Figures> {
+    if (this.#queue === undefined) throw new Error('the queue has not been filled');
+    // Highwater always flushes this state, and Kafka by default does not.
+    const config = this.#kind === 'kafka' ? flushSettings.kafka.ack : '';
+    const acknowledged = await drive('share', this.#queue.topic, {
+      clients: shareConsumers,
+      config,
+    });
+    checkTally(this.#queue.written, acknowledged);
+    return { per_s: acknowledged.records / acknowledged.seconds };
   }
 
   /** Kills a partition's leader under light load, and restarts it once the producer has finished. */
@@ -163,6 +186,18 @@ export class System {
     });
   }
 
+  async #transfer(run: () => Promise<DriverResult>) {
+    const cpuBefore = cpuSecondsOfAll(this.#cluster.nodes);
+    const result = await run();
+    const gigabytes = (result.records * driverValueBytes) / 1e9;
+    const figures = {
+      MB_per_s: result.megabytesPerSecond,
+      cpu_s_per_GB: (cpuSecondsOfAll(this.#cluster.nodes) - cpuBefore) / gigabytes,
+      client_cpu_s_per_GB: result.cpuSeconds / gigabytes,
+    };
+    return { result, figures };
+  }
+
   async #fillTopic(records: number): Promise<{ topic: DriverTopic; written: DriverResult }> {
     const { topic } = await this.#createTopic(partitionCount, 'os');
     const written = await drive('produce', topic, { records });
@@ -173,8 +208,7 @@ export class System {
   async #measureRead(topic: DriverTopic): Promise<Figures> {
     await finishWriteback();
     const { result, costs } = await measureCosts(this.#cluster, () => drive('consume', topic));
-    const figures = Object.entries({ per_s: result.records / result.seconds, ...costs });
-    return Object.fromEntries(figures.map(([name, value]) => [`read_${name}`, value]));
+    return asRead({ per_s: result.records / result.seconds, ...costs });
   }
 
   /** Runs a round on a new topic, then waits until its files no longer burden the next round. */
@@ -197,10 +231,22 @@ export class System {
     partitions: number,
     flush: Flush,
   ): Promise<{ topic: DriverTopic; created: DriverResult }> {
-    const { brokers } = this.#cluster;
+    const { brokers, prefix } = this.#cluster;
     const protocol = this.#kind === 'nats' ? 'nats' : 'kafka';
-    const topic = { protocol, brokers, partitions, topic: `round-${this.#topics++}` } as const;
+    const topic = {
+      protocol,
+      brokers,
+      prefix,
+      partitions,
+      topic: `round-${this.#topics++}`,
+    } as const;
     const created = await drive('create', topic, { config: flushSettings[this.#kind][flush] });
     return { topic, created };
   }
+}
+
+function asRead(figures: Figures): Figures {
+  return Object.fromEntries(
+    Object.entries(figures).map(([name, value]) => [`read_${name}`, value]),
+  );
 }

@@ -44,7 +44,7 @@ export function isWorkload(name: string): name is WorkloadName {
   return name in workloads;
 }
 
-/** For a report's `parity`. */
+/** For a result's conditions. */
 export const workloadNotes = {
   awaited: '64 producers that each await one keyed record of 200 bytes; 6 partitions, no linger',
   awaited_flushed: 'the same, flushed before the acknowledgement',

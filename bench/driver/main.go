@@ -33,7 +33,7 @@ var (
 	brokers     = flag.String("brokers", "127.0.0.1:9092", "comma-separated addresses")
 	topic       = flag.String("topic", "bench", "topic name")
 	partitions  = flag.Int("partitions", 6, "number of partitions of the topic")
-	config      = flag.String("config", "", "create: topic settings, as name=value,name=value")
+	config      = flag.String("config", "", "create: topic settings, as name=value,name=value; share: one setting of Kafka's state topic")
 	records     = flag.Int("records", 1_000_000, "produce, transact: records to write")
 	seconds     = flag.Float64("seconds", 0, "produce, transact: write for this long, ignoring -records")
 	rate        = flag.Float64("rate", 0, "produce: records per second, open loop (default: unlimited)")

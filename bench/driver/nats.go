@@ -9,22 +9,14 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+	"github.com/synadia-io/orbit.go/jetstreamext"
 )
 
-const (
-	// JetStream drops messages when its queues overflow, so the window is smaller than Kafka's.
-	maxPendingMessages = 8192
-	// Consecutive messages go to one stream, as with franz-go's sticky partitioner.
-	messagesPerRun = 64
-)
+// Each stream has up to 2,048 messages in flight, and acknowledges 512 at a time.
+var flowControl = jetstreamext.FastPublishFlowControl{Flow: 512, MaxOutstandingAcks: 4, AckTimeout: time.Minute}
 
 func connectNats() jetstream.JetStream {
-	return must(jetstream.New(must(nats.Connect(*brokers)),
-		jetstream.WithPublishAsyncMaxPending(maxPendingMessages),
-		jetstream.WithPublishAsyncErrHandler(func(_ jetstream.JetStream, _ *nats.Msg, err error) {
-			check(err)
-		}),
-	))
+	return must(jetstream.New(must(nats.Connect(*brokers))))
 }
 
 // streamNames returns one name per partition. A stream's name is also its subject.
@@ -39,7 +31,7 @@ func createStreams(ctx context.Context) result {
 	client := connectNats()
 	for _, name := range streamNames() {
 		retry(func() error {
-			_, err := client.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas})
+			_, err := client.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: replicas, AllowBatchPublish: true})
 			return err
 		})
 	}
@@ -59,15 +51,22 @@ func deleteStreams(ctx context.Context) result {
 	return result{}
 }
 
-func publish(context.Context) result {
+// publish uses fast batch publishing, with one batch for each stream. A gap is an error.
+func publish(ctx context.Context) result {
 	client, ring, names := connectNats(), newValueRing(), streamNames()
 	meter, start := startMeter(), time.Now()
-	for index := 0; hasMore(index, time.Since(start)); index++ {
-		subject := names[index/messagesPerRun%len(names)]
-		must(client.PublishAsync(subject, ring.at(index), jetstream.WithStallWait(time.Minute)))
-		meter.count(ring.at(index))
+	var publishers sync.WaitGroup
+	for first, name := range names {
+		publishers.Go(func() {
+			batch := must(jetstreamext.NewFastPublisher(client, flowControl, jetstreamext.WithFastPublisherErrorHandler(check)))
+			for index := first; hasMore(index, time.Since(start)); index += len(names) {
+				must(batch.Add(name, ring.at(index)))
+				meter.count(ring.at(index))
+			}
+			must(batch.Close(ctx))
+		})
 	}
-	<-client.PublishAsyncComplete()
+	publishers.Wait()
 	return meter.result()
 }
 

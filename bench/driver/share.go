@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -33,6 +34,9 @@ func share(ctx context.Context) result {
 			kgo.ShareAckCallback(func(_ *kgo.Client, acks kgo.ShareAckResults) { check(acks.Error()) }))
 	}
 	retry(func() error { return checkAssigned(ctx, admin, group) })
+	if name, value, _ := strings.Cut(*config, "="); name != "" {
+		retry(func() error { return configureState(ctx, admin, name, value) })
+	}
 
 	meter := startMeter()
 	draining, finish := context.WithCancel(ctx)
@@ -78,6 +82,16 @@ func startAtEarliest(ctx context.Context, admin *kgo.Client, group string) error
 	// Brokers apply the setting asynchronously, and one that has not would start at the end.
 	time.Sleep(500 * time.Millisecond)
 	return kerr.ErrorForCode(response.Resources[0].ErrorCode)
+}
+
+// configureState changes a setting of the topic in which Kafka keeps the state of share groups.
+func configureState(ctx context.Context, admin *kgo.Client, name, value string) error {
+	change := []kadm.AlterConfig{{Name: name, Value: &value}}
+	results, err := kadm.NewClient(admin).AlterTopicConfigs(ctx, change, "__share_group_state")
+	if err != nil {
+		return err
+	}
+	return results[0].Err
 }
 
 // checkAssigned fails until every member has joined and received the group's current assignment.

@@ -1,30 +1,14 @@
 /** Reads the CPU, memory and disk usage of processes. Without `/proc`, as on macOS, each reading is NaN. */
 
 import { existsSync, readFileSync } from 'node:fs';
-import { mkdir, readdir, stat } from 'node:fs/promises';
+import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import {
-  describeDisk,
-  describeMachine,
-  type MachineFacts,
-} from '../../broker/tools/bench/machine.ts';
 
-export const hasProc = existsSync('/proc/self/stat');
+const hasProc = existsSync('/proc/self/stat');
 
 /** Returns an empty text if there is no `/proc`. */
 export function readProc(path: string): string {
   return hasProc ? readFileSync(`/proc/${path}`, 'utf8') : '';
-}
-
-/** Collects the machine details. Throws if `dataPath` is on an in-memory file system. */
-export async function readMachineFacts(
-  dataPath: string,
-): Promise<MachineFacts & { dataPath: string }> {
-  await mkdir(dataPath, { recursive: true });
-  const disk = await describeDisk(dataPath);
-  if (disk.isDiskInMemory)
-    throw new Error(`${dataPath} is in memory; use --data to choose a path on a real disk`);
-  return { ...describeMachine(), ...disk, dataPath };
 }
 
 /** The unit of CPU times in /proc (USER_HZ). */
@@ -38,6 +22,10 @@ export function cpuSecondsOf(pid: number): number {
   // Skip the command name, which may itself contain spaces and parentheses.
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
   return (Number(fields[userField]) + Number(fields[systemField])) / jiffiesPerSecond;
+}
+
+export function cpuSecondsOfAll(processes: ReadonlyArray<{ readonly pid: number }>): number {
+  return processes.reduce((sum, { pid }) => sum + cpuSecondsOf(pid), 0);
 }
 
 /** CPU seconds that a virtual machine has been ready to run while its host ran something else. */

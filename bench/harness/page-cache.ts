@@ -9,12 +9,11 @@
  * The scratch files are held until any reclaim triggered by earlier deletions has passed.
  */
 import { execFile } from 'node:child_process';
-import { type FileHandle, open, readdir, unlink } from 'node:fs/promises';
+import { type FileHandle, open, unlink } from 'node:fs/promises';
 import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { until } from '../../broker/testing/cluster-view.ts';
 import { readProc } from './machine.ts';
 
 const piece = Buffer.alloc(4 * 1024 * 1024, 1);
@@ -25,12 +24,6 @@ const portionBytes = 8 * piece.length;
 /** More than three replicas can write in one poll interval. */
 const aheadBytes = 4 * portionBytes;
 const pollIntervalMs = 50;
-
-/** A round of this size finishes before the warmed pages are reclaimed. */
-export const maxRoundBytes = 300e6;
-
-export const pageCacheNote =
-  'before every round, scratch files of the round’s size are written and deleted to warm the page cache';
 
 /** Leaves about `bytes` of warm pages free for the page cache. */
 export async function warmMemory(directory: string, bytes: number): Promise<void> {
@@ -121,22 +114,4 @@ export async function waitForQuietMachine(directory: string, timeoutMs: number):
     await file.close();
     await unlink(path);
   }
-}
-
-const deletionTimeoutMs = 120_000;
-
-/**
- * Waits until no entry in `folders` starts with `prefix`. A contender that still held its last
- * round's files would write the next round to cold pages, and be at a disadvantage.
- */
-export async function waitForDeletion(folders: readonly string[], prefix: string): Promise<void> {
-  await until(
-    async () => {
-      const names = await Promise.all(folders.map((folder) => readdir(folder)));
-      return names.flat().filter((name) => name.startsWith(prefix));
-    },
-    (left) => left.length === 0,
-    `the files of ${prefix} are deleted`,
-    deletionTimeoutMs,
-  );
 }

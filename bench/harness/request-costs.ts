@@ -5,7 +5,7 @@ import type {
   ProcessCluster,
   ProcessClusterOptions,
 } from '../../broker/testing/process-cluster.ts';
-import type { Figures } from './figures.ts';
+import type { Figures } from '../../broker/tools/bench/result.ts';
 import { cpuSecondsOf, ioCallsOf, stolenCpuSeconds } from './machine.ts';
 
 interface HeapUsage {

@@ -4,15 +4,14 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { until } from '../../broker/testing/cluster-view.ts';
+import type { Figures } from '../../broker/tools/bench/result.ts';
 import type { Tally } from '../../client/cli/load/records.ts';
+import { type Client, connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
-import type { Bench } from '../harness/bench.ts';
-import type { Figures } from '../harness/figures.ts';
+import { type Bench, checkTally, startHighwater } from '../bench.ts';
 import { cpuSecondsOf, peakRssMegabytes } from '../harness/machine.ts';
-import { finishWriteback, waitForDeletion } from '../harness/page-cache.ts';
-import { Rounds } from '../harness/rounds.ts';
-import { drive, driverValueBytes } from '../load/driver.ts';
-import { checkTally, LoadCluster, logFolders } from '../load/load-cluster.ts';
+import { finishWriteback } from '../harness/page-cache.ts';
+import { drive, driverValueBytes } from '../peers/driver.ts';
 import {
   driverProgram,
   mirrorMakerJars,
@@ -37,25 +36,20 @@ const mirrorMakerSettings = [
 ];
 
 export const mirrorBench: Bench = {
-  name: 'mirror',
   purpose: 'Copying a backlog from Kafka, against MirrorMaker 2. Run "npm run peers" first.',
-  goals: [
-    { key: 'mirror_vs_mirror_maker', goal: { atLeast: 1 }, meaning: 'throughput ÷ MirrorMaker 2' },
-    { key: 'mirror_peak_rss_MB', goal: { atMost: 300 }, meaning: 'peak memory of the mirror' },
-  ],
-  async run(context) {
+  async measure(context) {
+    const { run, directory } = context;
     for (const path of [driverProgram, mirrorMakerJars]) requireInstalled(path);
-    await using kafka = await startKafka(await context.freshDirectory('kafka'));
-    await using target = await LoadCluster.start(
-      await context.freshDirectory('highwater'),
-      context.invalid,
-    );
+    await using kafka = await startKafka(directory);
+    await using local = await startHighwater(context);
+    await using client = await connect(local.connectOptions);
+    const target = { client, brokers: local.processes.brokers };
     const source = { ...backlog, brokers: kafka.brokers };
     await drive('create', source);
     const written = await drive('produce', source, {
       records: Math.ceil(1_500_000 * context.scale),
     });
-    const [from, to] = [kafka.brokers.join(), target.cluster.brokers.join()];
+    const [from, to] = [kafka.brokers.join(), target.brokers.join()];
     const mirror = [
       packagePath('dist/broker/tools/cli/highwater.cjs'),
       'mirror',
@@ -63,10 +57,9 @@ export const mirrorBench: Bench = {
       '--from',
       from,
     ];
-    const file = join(target.cluster.directory, 'mm2.properties');
+    const file = join(directory, 'mm2.properties');
     let runs = 0;
-    const rounds = new Rounds(context);
-    await rounds.measure(context.isQuick ? 1 : 3, {
+    await run.measure(context.isQuick ? 1 : 3, {
       mirror: () =>
         copy(target, written, process.execPath, [...mirror, '-b', to, '--topics', backlog.topic]),
       async mirror_maker() {
@@ -85,13 +78,12 @@ export const mirrorBench: Bench = {
         ]);
       },
     });
-    rounds.addRatio('mirror_vs_mirror_maker', 'mirror_MB_per_s', 'mirror_maker_MB_per_s');
-    const parity = {
+    run.addRatio('mirror', 'vs_mirror_maker', 'MB_per_s', 'mirror_maker');
+    return {
       records: '1.5 GB of random 1 KiB records in 6 partitions; three nodes on each side',
       warm_up: 'the first third of each copy is not timed',
-      mirror_maker: [mirrorMakerVersion, ...mirrorMakerSettings],
+      mirror_maker: [mirrorMakerVersion, ...mirrorMakerSettings].join(' '),
     };
-    return { ...rounds.summarize(), parity };
   },
 };
 
@@ -108,7 +100,7 @@ function mirrorMakerProperties(source: string, from: string, to: string): string
 
 /** Runs a program until the target has the backlog, then checks the copy and deletes it. */
 async function copy(
-  target: LoadCluster,
+  target: { readonly client: Client; readonly brokers: readonly string[] },
   written: Tally,
   program: string,
   args: readonly string[],
@@ -119,7 +111,7 @@ async function copy(
   const reach = async (count: number) => {
     const isReached = (records: number) => records >= count;
     const records = await until(
-      () => copiedRecords(target),
+      () => copiedRecords(target.client),
       isReached,
       `${count} records are copied`,
       copyTimeoutMs,
@@ -138,10 +130,8 @@ async function copy(
   });
   const { start, end } = await measure().finally(() => child.kill('SIGTERM'));
   await exited;
-  checkTally(written, await drive('consume', { ...backlog, brokers: target.cluster.brokers }));
-  const { topicId } = await target.client.admin.describeTopic(backlog.topic);
+  checkTally(written, await drive('consume', { ...backlog, brokers: target.brokers }));
   await target.client.admin.deleteTopic(backlog.topic);
-  await waitForDeletion(logFolders(target.cluster), topicId);
   const megabytes = ((end.records - start.records) * driverValueBytes) / 1e6;
   return {
     MB_per_s: (1e3 * megabytes) / (end.atMs - start.atMs),
@@ -150,7 +140,7 @@ async function copy(
   };
 }
 
-async function copiedRecords({ client: { admin } }: LoadCluster): Promise<number> {
+async function copiedRecords({ admin }: Client): Promise<number> {
   if (!(await admin.listTopics()).some(({ name }) => name === backlog.topic)) return 0;
   const { partitions } = await admin.describeTopic(backlog.topic);
   const ends = partitions.map(({ progress }) =>

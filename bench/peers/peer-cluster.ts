@@ -1,15 +1,16 @@
-/** Runs three-node clusters of Apache Kafka and of NATS JetStream, and a single Redis, on loopback. */
+/** Runs three-node clusters of Apache Kafka and of NATS JetStream, and a single Redis. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, openSync, readFileSync } from 'node:fs';
-import { writeFile } from 'node:fs/promises';
+import { mkdtemp, writeFile } from 'node:fs/promises';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts } from '../../broker/testing/free-ports.ts';
-import { kafkaJars, natsServer, requireInstalled } from './locations.ts';
+import { programOf } from '../harness/baseline.ts';
+import { imageNode, kafkaJars, natsServer, requireInstalled } from './locations.ts';
 
 const readyTimeoutMs = 240_000;
 
@@ -56,9 +57,17 @@ export const kafkaSettings = [
 
 interface NodePlan {
   readonly id: number;
+  readonly host: string;
   readonly port: number;
   readonly peerPort: number;
   readonly data: string;
+}
+
+/** Puts each node on a host of its own, which this process cannot reach. The default is loopback. */
+export interface Placement {
+  addressOf(node: number): string;
+  /** A command that runs another on the node's host. */
+  prefixFor(node: number): readonly string[];
 }
 
 export interface PeerCluster extends AsyncDisposable {
@@ -67,31 +76,58 @@ export interface PeerCluster extends AsyncDisposable {
 }
 
 /** Starts Kafka in combined KRaft mode. */
-export function startKafka(directory: string): Promise<PeerCluster> {
+export function startKafka(
+  directory: string,
+  { placement, settings = [] }: { placement?: Placement; settings?: readonly string[] } = {},
+): Promise<PeerCluster> {
   requireInstalled(kafkaJars);
   const classPath = ['-cp', join(kafkaJars, '*')];
   const clusterId = randomBytes(16).toString('base64url');
-  return startCluster(directory, async ({ id, port, peerPort, data }, plans) => {
-    const file = `${data}.properties`;
-    const voters = plans.map((plan) => `${plan.id}@127.0.0.1:${plan.peerPort}`);
-    const lines = [
-      'process.roles=broker,controller',
-      `node.id=${id}`,
-      `controller.quorum.voters=${voters.join(',')}`,
-      `listeners=PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${peerPort}`,
-      'controller.listener.names=CONTROLLER',
-      `log.dirs=${data}`,
+  return startCluster(
+    directory,
+    { placement },
+    async ({ id, host, port, peerPort, data }, plans) => {
+      const file = `${data}.properties`;
+      const lines = [
+        'process.roles=broker,controller',
+        `node.id=${id}`,
+        `controller.quorum.voters=${votersOf(plans)}`,
+        `listeners=PLAINTEXT://${host}:${port},CONTROLLER://${host}:${peerPort}`,
+        'controller.listener.names=CONTROLLER',
+        `log.dirs=${data}`,
+      ];
+      await writeFile(file, [...lines, ...kafkaSettings, ...settings].join('\n'));
+      const format = ['kafka.tools.StorageTool', 'format', `--cluster-id=${clusterId}`, '-c', file];
+      await promisify(execFile)('java', [...classPath, ...format]);
+      return ['java', ...jvmFlags, ...classPath, 'kafka.Kafka', file];
+    },
+  );
+}
+
+/** Starts plain `highwater server` processes on the image's Node, in the same way as a peer. */
+export function startPlacedHighwater(
+  directory: string,
+  placement: Placement,
+): Promise<PeerCluster> {
+  return startCluster(directory, { placement }, ({ id, host, port, peerPort, data }, plans) => {
+    const addresses = [`--listen=${host}:${port}`, `--peer-listen=${host}:${peerPort}`];
+    const flags = [
+      `--node-id=${id}`,
+      `--data=${data}`,
+      `--quorum=${votersOf(plans)}`,
+      ...addresses,
     ];
-    await writeFile(file, [...lines, ...kafkaSettings].join('\n'));
-    const format = ['kafka.tools.StorageTool', 'format', `--cluster-id=${clusterId}`, '-c', file];
-    await promisify(execFile)('java', [...classPath, ...format]);
-    return ['java', ...jvmFlags, ...classPath, 'kafka.Kafka', file];
+    return Promise.resolve([imageNode, programOf('.'), 'server', '--insecure-listen', ...flags]);
   });
+}
+
+function votersOf(plans: readonly NodePlan[]): string {
+  return plans.map(({ id, host, peerPort }) => `${id}@${host}:${peerPort}`).join();
 }
 
 export function startNats(directory: string): Promise<PeerCluster> {
   requireInstalled(natsServer);
-  return startCluster(directory, async ({ id, port, peerPort, data }, plans) => {
+  return startCluster(directory, {}, async ({ id, port, peerPort, data }, plans) => {
     const file = `${data}.conf`;
     const routes = plans.map((plan) => `nats://127.0.0.1:${plan.peerPort}`);
     const lines = [
@@ -119,38 +155,47 @@ export function startRedis(directory: string): Promise<PeerCluster> {
     await writeFile(`${data}.conf`, lines.join('\n'));
     return ['redis-server', `${data}.conf`];
   };
-  return startCluster(directory, prepare, [1]);
+  return startCluster(directory, { ids: [1] }, prepare);
 }
 
-type CommandLine = readonly [program: string, ...argv: string[]];
+type CommandLine = readonly string[];
 
 /** `prepare` writes a node's files and returns the command that runs it. */
 async function startCluster(
-  directory: string,
+  parent: string,
+  { ids = [1, 2, 3], placement }: { ids?: number[]; placement?: Placement | undefined },
   prepare: (plan: NodePlan, plans: readonly NodePlan[]) => Promise<CommandLine>,
-  ids = [1, 2, 3],
 ): Promise<PeerCluster> {
+  const directory = await mkdtemp(join(parent, 'peer-'));
   const ports = await freePorts(2 * ids.length);
   const plans = ids.map((id) => {
     const [port = 0, peerPort = 0] = ports.splice(0, 2);
-    return { id, port, peerPort, data: join(directory, `node-${id}`) };
+    const host = placement?.addressOf(id) ?? '127.0.0.1';
+    return { id, host, port, peerPort, data: join(directory, `node-${id}`) };
   });
   const nodes = await Promise.all(
-    plans.map(async (plan) => new PeerNode(plan, await prepare(plan, plans))),
+    plans.map(
+      async (plan) =>
+        new PeerNode(plan, [
+          ...(placement?.prefixFor(plan.id) ?? []),
+          ...(await prepare(plan, plans)),
+        ]),
+    ),
   );
   const stop = async (): Promise<void> => {
     await Promise.all(nodes.map((node) => node.kill()));
   };
   try {
     for (const node of nodes) node.start();
-    await Promise.all(nodes.map((node) => node.ready()));
+    // The driver waits for nodes that are out of reach.
+    if (placement === undefined) await Promise.all(nodes.map((node) => node.ready()));
   } catch (error) {
     await stop();
     throw error;
   }
   return {
     nodes,
-    brokers: plans.map(({ port }) => `127.0.0.1:${port}`),
+    brokers: plans.map(({ host, port }) => `${host}:${port}`),
     [Symbol.asyncDispose]: stop,
   };
 }
@@ -173,7 +218,7 @@ class PeerNode {
   }
 
   start(): void {
-    const [program, ...argv] = this.#command;
+    const [program = '', ...argv] = this.#command;
     const log = openSync(`${this.data}.log`, 'a');
     this.#child = spawn(program, argv, { stdio: ['ignore', log, log] }).once('exit', () => {
       this.#child = undefined;

@@ -4,9 +4,9 @@
  */
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import type { Figures } from '../../broker/tools/bench/result.ts';
 import type { Worker } from '../../client/cli/load/worker.ts';
-import type { BenchContext } from '../harness/bench.ts';
-import { cpuSecondsOf } from '../harness/machine.ts';
+import { cpuSecondsOfAll } from '../harness/machine.ts';
 import { warmMemory } from '../harness/page-cache.ts';
 import { startContender } from '../harness/worker.ts';
 import type {
@@ -23,32 +23,7 @@ export interface PipelineRound {
   readonly count: number;
 }
 
-export interface PipelineResult {
-  readonly megabytesPerSecond: number;
-  /** CPU seconds per acknowledged GB. `nodesCpuPerGB` sums the leader and both followers. */
-  readonly producerCpuPerGB: number;
-  readonly nodesCpuPerGB: number;
-  readonly leaderCpuPerGB: number;
-  /** Verification failures. Empty for a valid round. */
-  readonly errors: readonly string[];
-}
-
-/** Starts measuring CPU and returns a function that reads it per GB. `nodes[0]` is the leader. */
-export function startCpuMeter(
-  producer: { readonly pid: number },
-  nodes: readonly { readonly pid: number }[],
-): (bytes: number) => Pick<PipelineResult, `${'producer' | 'nodes' | 'leader'}CpuPerGB`> {
-  const before = [producer, ...nodes].map(({ pid }) => ({ pid, seconds: cpuSecondsOf(pid) }));
-  return (bytes) => {
-    const [producerCpuPerGB = 0, ...each] = before.map(
-      ({ pid, seconds }) => (cpuSecondsOf(pid) - seconds) / (bytes / 1e9),
-    );
-    const nodesCpuPerGB = each.reduce((sum, cpu) => sum + cpu, 0);
-    return { producerCpuPerGB, nodesCpuPerGB, leaderCpuPerGB: each[0] ?? 0 };
-  };
-}
-
-export class BarePipeline {
+export class BarePipeline implements AsyncDisposable {
   readonly #directory: string;
   readonly #producer: Worker<SendRequest, SendResponse>;
   readonly #hops: readonly Worker<HopRequest, unknown>[];
@@ -81,8 +56,8 @@ export class BarePipeline {
     return new BarePipeline(directory, [leader, ...followers], ports.grpcPort);
   }
 
-  /** Runs one round, then verifies and deletes its files. */
-  async run({ flush, batchBytes, count }: PipelineRound): Promise<PipelineResult> {
+  /** Runs one round, and deletes its files. Rejects unless each has every batch. */
+  async run({ flush, batchBytes, count }: PipelineRound): Promise<Figures> {
     const round = this.#rounds++;
     const paths = this.#hops.map((_, index) => join(this.#directory, `bare-${round}-${index}`));
     const each = <Response>(call: (path: string) => HopRequest): Promise<Response[]> =>
@@ -91,43 +66,19 @@ export class BarePipeline {
       );
     await each((path) => ({ kind: 'begin', path, flush }));
     await warmMemory(this.#directory, 3 * count * batchBytes);
-    const cpuFor = startCpuMeter(this.#producer, this.#hops);
+    const cpuBefore = cpuSecondsOfAll(this.#hops);
     const sent = await this.#producer.call({ grpcPort: this.#grpcPort, batchBytes, count });
     const bytes = count * batchBytes;
-    const cpu = cpuFor(bytes);
+    const cpuSeconds = cpuSecondsOfAll(this.#hops) - cpuBefore;
     const found = await each<VerifyResponse>((path) => ({ kind: 'verify', path }));
     await Promise.all(paths.map((path) => rm(path)));
-    const isWhole = (file: VerifyResponse): boolean =>
-      file.batches === count && file.bytes === bytes && file.damaged === 0;
-    return {
-      megabytesPerSecond: bytes / 1e6 / sent.seconds,
-      ...cpu,
-      errors: found
-        .filter((file) => !isWhole(file))
-        .map((file) => `bare: ${file.batches} of ${count} batches, ${file.damaged} damaged`),
-    };
+    for (const file of found)
+      if (file.batches !== count || file.bytes !== bytes || file.damaged > 0)
+        throw new Error(`a file has ${file.batches} of ${count} batches, ${file.damaged} damaged`);
+    return { MB_per_s: bytes / 1e6 / sent.seconds, cpu_s_per_GB: cpuSeconds / (bytes / 1e9) };
   }
 
-  async close(): Promise<void> {
+  async [Symbol.asyncDispose](): Promise<void> {
     await Promise.all([this.#producer, ...this.#hops].map((worker) => worker.close()));
-  }
-}
-
-/** Starts a bare pipeline and the system under test, calls `measure`, and always closes both. */
-export async function withBarePipeline<Ours extends { close(): Promise<void> }, Result>(
-  context: BenchContext,
-  startOurs: (directory: string) => Promise<Ours>,
-  measure: (sides: { readonly bare: BarePipeline; readonly ours: Ours }) => Promise<Result>,
-): Promise<Result> {
-  const bare = await BarePipeline.start(await context.freshDirectory('bare'));
-  try {
-    const ours = await startOurs(await context.freshDirectory('cluster'));
-    try {
-      return await measure({ bare, ours });
-    } finally {
-      await ours.close();
-    }
-  } finally {
-    await bare.close();
   }
 }

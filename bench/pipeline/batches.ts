@@ -4,7 +4,7 @@ import { randomPayloads } from '../../client/cli/load/records.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../proto/records/batch-header.ts';
-import { batchHeaderBytes, layout, minRecordBytes } from '../../proto/records/batch-layout.ts';
+import { batchHeaderBytes, minRecordBytes } from '../../proto/records/batch-layout.ts';
 
 /** Larger than the bytes in flight, so that a buffer is not restamped before it is sent. */
 const poolBytes = 160e6;
@@ -37,11 +37,6 @@ export class BatchPool {
     const bytes = this.#slot(baseOffset);
     stampBatch(bytes, 0, { baseOffset: offset(baseOffset), leaderEpoch: leaderEpoch(1) });
     return bytes;
-  }
-
-  /** Returns a batch's CRC without restamping it. */
-  crcAt(baseOffset: number): number {
-    return this.#slot(baseOffset).readUInt32BE(layout.crc);
   }
 
   #slot(baseOffset: number): Buffer {

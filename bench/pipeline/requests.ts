@@ -45,5 +45,5 @@ export interface SendResponse {
   readonly acknowledged: number;
 }
 
-/** In-flight limit of the bare producer and of the raw client that is compared with it. */
+/** The most that the bare producer has in flight. */
 export const inFlightBytes = 64 * 1024 * 1024;

@@ -6,27 +6,26 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Tally } from '../../client/cli/load/records.ts';
 import { connect } from '../../client/index.ts';
-import { ProcessCluster } from '../../test/support/process-cluster.ts';
-import type { Bench, BenchContext, BenchOutcome, Parity } from '../harness/bench.ts';
+import { type Bench, type BenchContext, checkTally, startHighwater } from '../bench.ts';
 import {
   type DriverResult,
   type DriverTopic,
   drive,
   driverNote,
   driverValueBytes,
-} from '../load/driver.ts';
-import { checkTally, createReplicatedTopic, logFolders } from '../load/load-cluster.ts';
+} from '../peers/driver.ts';
 import { driverProgram, requireInstalled } from '../peers/locations.ts';
-import { presentTimeline, Timeline } from './timeline.ts';
+import { Timeline } from './timeline.ts';
 
 const partitions = 6;
 const retentionBytes = 512e6;
 const segmentBytes = 128e6;
 const backlogRecords = 1_000_000;
 
-const parity: Parity = {
+const conditions = {
   client: driverNote,
   topic: '6 partitions, 3 replicas, flush=os, 1,024 random bytes per record',
   retention: '512 MB per partition in segments of 128 MB, checked every second',
@@ -39,35 +38,15 @@ const parity: Parity = {
 };
 
 export const sustainedBench: Bench = {
-  name: 'sustained',
   purpose: 'Throughput, latency, memory and disk space over minutes. Run "npm run peers" first.',
-  goals: [
-    { key: 'last_minute_vs_first', goal: { atLeast: 0.9 }, meaning: 'throughput at full load' },
-    {
-      key: 'produce_p99_with_catch_up_vs_without',
-      goal: { atMost: 2 },
-      meaning: 'write latency while another consumer reads a backlog from the disk',
-    },
-    { key: 'peak_rss_MB', goal: { atMost: 512 }, meaning: 'highest RssAnon of any node' },
-    {
-      key: 'peak_disk_MB',
-      goal: { atMost: 5500 },
-      meaning: 'per node; retention and the backlog account for 4,900, plus a second of writes',
-    },
-  ],
-  present: presentTimeline,
-  async run(context) {
+  async measure(context) {
     requireInstalled(driverProgram);
-    const directory = await context.freshDirectory('cluster');
-    const settings = { 'retention-check-ms': '1000' };
-    const cluster = await ProcessCluster.start({ nodes: 3, directory, settings });
-    try {
-      context.progress('writing the backlog');
-      const backlog = await writeBacklog(cluster, Math.ceil(backlogRecords * context.scale));
-      return await new SustainedRun(context, cluster).measure(backlog);
-    } finally {
-      await cluster.stop();
-    }
+    await using local = await startHighwater(context, {
+      settings: { 'retention-check-ms': '1000' },
+    });
+    const backlog = await writeBacklog(local.processes, Math.ceil(backlogRecords * context.scale));
+    await new SustainedRun(context, local.processes).measure(backlog);
+    return conditions;
   },
 };
 
@@ -75,7 +54,6 @@ class SustainedRun {
   readonly #context: BenchContext;
   readonly #topic: DriverTopic;
   readonly #timeline: Timeline;
-  readonly #figures: Record<string, number> = {};
   readonly #written = { records: 0, sum: 0 };
 
   constructor(context: BenchContext, { brokers, nodes }: ProcessCluster) {
@@ -84,9 +62,11 @@ class SustainedRun {
     this.#timeline = new Timeline(context, nodes);
   }
 
-  /** After a failure, still returns what was measured until then. */
-  async measure(backlog: Backlog): Promise<BenchOutcome> {
-    const { scale, invalid } = this.#context;
+  async measure(backlog: Backlog): Promise<void> {
+    const {
+      scale,
+      run: { invalid },
+    } = this.#context;
     const timeline = this.#timeline;
     const config = `flush=os,retention.bytes=${Math.ceil(retentionBytes * scale)},segment.bytes=${Math.ceil(segmentBytes * scale)}`;
     await drive('create', this.#topic, { config });
@@ -105,11 +85,7 @@ class SustainedRun {
     }
     finished.abort();
     await following;
-    const peaks = {
-      peak_rss_MB: await timeline.peak('rss_MB'),
-      peak_disk_MB: await timeline.peak('disk_MB'),
-    };
-    return { figures: { ...this.#figures, ...peaks }, samples: timeline.samples, parity };
+    await timeline.finish();
   }
 
   /** Returns the average records per second. */
@@ -120,18 +96,17 @@ class SustainedRun {
       throughput(samples.slice(0, minute)),
       throughput(samples.slice(-minute)),
     ];
-    Object.assign(this.#figures, {
-      full_load_MB_per_s: total.megabytesPerSecond,
-      full_load_max_gap_ms: total.maxGapMs,
+    this.#context.run.record('full_load', {
+      MB_per_s: total.megabytesPerSecond,
+      max_gap_ms: total.maxGapMs,
       first_minute_MB_per_s: first,
       last_minute_MB_per_s: last,
-      last_minute_vs_first: last / first,
     });
     return total.records / total.seconds;
   }
 
   async #measureCatchUp(backlog: Backlog, rate: number): Promise<void> {
-    const { isQuick, invalid } = this.#context;
+    const { isQuick, run } = this.#context;
     const seconds = isQuick ? 20 : 60;
     const alone = await this.#produce('half load', seconds, rate);
     const diskReadBefore = this.#timeline.diskRead;
@@ -142,13 +117,9 @@ class SustainedRun {
     ]);
     const fromDisk = (this.#timeline.diskRead - diskReadBefore) / megabytes(passes);
     if (fromDisk < 0.5)
-      invalid(`only ${Math.round(100 * fromDisk)}% of the backlog came from the disk`);
-    Object.assign(this.#figures, {
-      catch_up_MB_per_s: throughput(passes),
-      produce_p99_ms: alone.total.p99Ms,
-      produce_p99_with_catch_up_ms: shared.total.p99Ms,
-      produce_p99_with_catch_up_vs_without: shared.total.p99Ms / alone.total.p99Ms,
-    });
+      run.invalid(`only ${Math.round(100 * fromDisk)}% of the backlog came from the disk`);
+    run.record('half_load', { p99_ms: alone.total.p99Ms });
+    run.record('catch_up', { p99_ms: shared.total.p99Ms, read_MB_per_s: throughput(passes) });
   }
 
   /** Runs one phase. A `rate` of 0 is unlimited. */
@@ -157,7 +128,7 @@ class SustainedRun {
     seconds: number,
     rate = 0,
   ): Promise<{ total: DriverResult; samples: DriverResult[] }> {
-    this.#context.progress(phase);
+    this.#context.note(`Writing: ${phase}`);
     const samples: DriverResult[] = [];
     const total = await drive('produce', this.#topic, {
       seconds: seconds * this.#context.scale,
@@ -192,14 +163,11 @@ async function writeBacklog(cluster: ProcessCluster, records: number): Promise<B
   const { brokers } = cluster;
   const topic = { protocol: 'kafka', brokers, partitions, topic: 'backlog' } as const;
   await using client = await connect({ brokers });
-  const { topicId } = await createReplicatedTopic(client, {
-    name: topic.topic,
-    partitions,
-    config: { flush: 'ack' },
-  });
+  await drive('create', topic, { config: 'flush=ack' });
+  const { topicId } = await client.admin.describeTopic(topic.topic);
   const written = await drive('produce', topic, { records });
   const segmentFiles: string[] = [];
-  for (const folder of logFolders(cluster))
+  for (const folder of cluster.nodes.map(({ data }) => join(data, 'logs')))
     for (const name of await readdir(folder, { recursive: true }))
       if (name.startsWith(topicId) && name.endsWith('.log')) segmentFiles.push(join(folder, name));
   return { topic, written, segmentFiles };

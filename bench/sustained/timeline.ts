@@ -1,16 +1,17 @@
 /** Samples a cluster once a second, and plots the result. */
 
+import type { ProcessNode } from '../../broker/testing/process-node.ts';
+import { type BenchResult, spreadOf } from '../../broker/tools/bench/result.ts';
 import type { Chart, Series } from '../../client/cli/report/chart.ts';
 import { formatFigure } from '../../client/cli/report/figures.ts';
-import type { ProcessNode } from '../../test/support/process-cluster.ts';
-import type { BenchContext, BenchOutcome, Presentation } from '../harness/bench.ts';
-import { formatFigures } from '../harness/figures.ts';
+import type { BenchContext } from '../bench.ts';
 import { diskMegabytes, diskReadMegabytes, rssAnonMegabytes } from '../harness/machine.ts';
-import type { DriverResult } from '../load/driver.ts';
+import type { Presentation } from '../harness/presentation.ts';
+import type { DriverResult } from '../peers/driver.ts';
+
+const row = 'each_second';
 
 export class Timeline {
-  /** Series of equal length, with the time of each sample in `second`. */
-  readonly samples: Record<string, number[]> = {};
   readonly #context: BenchContext;
   readonly #nodes: readonly ProcessNode[];
   readonly #startedMs = performance.now();
@@ -37,14 +38,13 @@ export class Timeline {
     this.#pending = this.#pending
       .then(() => this.#sample(sample))
       .catch((error: unknown) =>
-        this.#context.invalid(`cannot sample the nodes: ${String(error)}`),
+        this.#context.run.invalid(`cannot sample the nodes: ${String(error)}`),
       );
   }
 
-  /** Returns a series' maximum, once all samples are taken. */
-  async peak(series: string): Promise<number> {
-    await this.#pending;
-    return Math.max(...(this.samples[series] ?? [Number.NaN]));
+  /** Resolves once all samples are taken. */
+  finish(): Promise<void> {
+    return this.#pending;
   }
 
   async #sample(line: DriverResult): Promise<void> {
@@ -61,17 +61,16 @@ export class Timeline {
       ),
     };
     this.#previousDiskRead = diskRead;
-    for (const [series, value] of Object.entries(sample)) (this.samples[series] ??= []).push(value);
-    this.#context.progress(formatFigures(sample));
+    this.#context.run.record(row, sample);
   }
 }
 
-export function presentTimeline({ figures, samples }: BenchOutcome): Presentation {
-  const seconds = samples['second'] ?? [];
-  const show = (key: string): string => formatFigure(figures[key]);
+export function presentTimeline(result: BenchResult): Presentation {
+  const samples = result.rows.find(({ name }) => name === row)?.samples ?? [];
+  const show = (name: string, figure: string) => formatFigure(spreadOf(result, name, figure)?.max);
   const line = (name: string, label: string): Series => ({
     label,
-    points: (samples[name] ?? []).map((value, at) => [seconds[at] ?? 0, value]),
+    points: samples.map((sample) => [sample['second'] ?? 0, sample[name] ?? Number.NaN]),
   });
   const chart = (title: string, ...series: Series[]): Chart => ({
     kind: 'lines',
@@ -92,9 +91,9 @@ export function presentTimeline({ figures, samples }: BenchOutcome): Presentatio
       chart('Disk space (MB)', line('disk_MB', 'largest node')),
     ],
     summary: [
-      `At full load, with retention deleting and a consumer following, Highwater wrote ${show('first_minute_MB_per_s')} MB/s in the first minute`,
-      `and ${show('last_minute_MB_per_s')} MB/s in the last. No node exceeded ${show('peak_rss_MB')} MB of memory or ${show('peak_disk_MB')} MB of disk. At half that load, p99 write`,
-      `latency was ${show('produce_p99_ms')} ms, and ${show('produce_p99_with_catch_up_ms')} ms while another consumer read a backlog from disk at ${show('catch_up_MB_per_s')} MB/s.`,
+      `At full load, with retention deleting and a consumer following, Highwater wrote ${show('full_load', 'first_minute_MB_per_s')} MB/s in the first minute`,
+      `and ${show('full_load', 'last_minute_MB_per_s')} MB/s in the last. No node exceeded ${show(row, 'rss_MB')} MB of memory or ${show(row, 'disk_MB')} MB of disk. At half that load, p99 write`,
+      `latency was ${show('half_load', 'p99_ms')} ms, and ${show('catch_up', 'p99_ms')} ms while another consumer read a backlog from disk at ${show('catch_up', 'read_MB_per_s')} MB/s.`,
     ].join('\n'),
   };
 }

@@ -3,19 +3,15 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { connect } from '../../client/index.ts';
+import { type Bench, type BenchContext, startHighwater } from '../bench.ts';
 import { baselinePath, programOf } from '../harness/baseline.ts';
-import type { Bench, BenchContext } from '../harness/bench.ts';
 import { cpuSecondsOf } from '../harness/machine.ts';
-import { Rounds } from '../harness/rounds.ts';
 import { driverProgram, kafkaJars, requireInstalled } from '../peers/locations.ts';
 
 const widths = { narrow: 6, wide: 2_000 };
 /** Lets the consumer's next fetch arrive and wait before the next record does. */
 const pauseMs = 5;
-
-const rowsWithSessions = ['franz', 'java'];
 
 /** Commands that print a line for each new record of a topic. */
 const consumers: Readonly<Record<string, (broker: string, topic: string) => string[]>> = {
@@ -28,21 +24,15 @@ const consumers: Readonly<Record<string, (broker: string, topic: string) => stri
 };
 
 export const wideFetchBench: Bench = {
-  name: 'wide-fetch',
   purpose:
     'Broker CPU per record for Kafka consumers of mostly idle partitions. Set BENCH_BASELINE to a built checkout to compare with it.',
-  goals: rowsWithSessions.map((row) => ({
-    key: `${row}_wide_vs_narrow`,
-    goal: { atMost: 2 },
-    meaning: 'CPU per record with 2,000 partitions, divided by that with 6',
-  })),
   rows: Object.keys(consumers),
-  async run(context) {
+  async measure(context) {
+    const { run } = context;
     if (context.rows.includes('franz')) requireInstalled(driverProgram);
     if (context.rows.includes('java')) requireInstalled(kafkaJars);
     await using ours = await startBuild(context, '.');
     await using baseline = baselinePath ? await startBuild(context, baselinePath) : undefined;
-    const rounds = new Rounds(context);
     const records = Math.ceil((context.isQuick ? 300 : 1_000) * context.scale);
     for (const row of context.rows) {
       using narrow = await ours.follow(row, 'narrow');
@@ -51,30 +41,22 @@ export const wideFetchBench: Bench = {
       const contenders = {
         [`${row}_narrow`]: () => narrow.measure(records),
         [`${row}_wide`]: () => wide.measure(records),
-        ...(before && { [`baseline_${row}_wide`]: () => before.measure(Math.ceil(records / 5)) }),
+        ...(before && { [`${row}_baseline`]: () => before.measure(Math.ceil(records / 5)) }),
       };
-      await rounds.warmUp(2, contenders);
-      await rounds.measure(context.isQuick ? 3 : 5, contenders);
-      const key = `${row}_wide_cpu_us_per_record`;
-      rounds.addRatio(`${row}_wide_vs_narrow`, key, `${row}_narrow_cpu_us_per_record`);
-      rounds.addRatio(`${row}_wide_vs_baseline`, key, `baseline_${key}`);
+      await run.warmUp(2, contenders);
+      await run.measure(context.isQuick ? 3 : 5, contenders);
+      for (const other of ['narrow', 'baseline'])
+        run.addRatio(`${row}_wide`, `vs_${other}`, 'cpu_us_per_record', `${row}_${other}`);
     }
-    const load = `one partition gets a record ${pauseMs} ms after the consumer has the previous one`;
-    const skipped = Object.fromEntries(
-      rowsWithSessions
-        .filter((row) => !context.rows.includes(row))
-        .map((row) => [`${row}_wide_vs_narrow`, 'not selected']),
-    );
-    return { ...rounds.summarize(), parity: { nodes: 1, flush: 'os', load }, skipped };
+    return {
+      Load: `One node with flush=os. One of 6 or 2,000 partitions gets a record ${pauseMs} ms after the consumer has the previous one.`,
+    };
   },
 };
 
 async function startBuild(context: BenchContext, checkout: string) {
-  const cluster = await ProcessCluster.start({
-    nodes: 1,
-    directory: await context.freshDirectory('highwater'),
-    program: programOf(checkout),
-  });
+  const local = await startHighwater(context, { nodes: 1, program: programOf(checkout) });
+  const cluster = local.processes;
   const client = await connect({ brokers: cluster.brokers });
   for (const [name, partitions] of Object.entries(widths))
     await client.admin.createTopic({ name, partitions, config: { flush: 'os' } });
@@ -117,7 +99,7 @@ async function startBuild(context: BenchContext, checkout: string) {
     },
     async [Symbol.asyncDispose]() {
       await client.close();
-      await cluster.stop();
+      await local[Symbol.asyncDispose]();
     },
   };
 }

@@ -1,23 +1,19 @@
 import { describe, expect, test } from 'vitest';
-import { advantages, presentClients } from '../../../bench/clients/presentation.ts';
+import { presentClients } from '../../../bench/clients/presentation.ts';
+import { resultOfFigures } from '../../broker/tools/bench/results.ts';
 
 describe('the comparison of clients', () => {
-  const figures = {
-    awaited_1_highwater_per_s: 600,
-    awaited_1_kafkajs_per_s: 300,
-    awaited_1_nats_per_s: 1200,
-    awaited_1_highwater_cpu_us: 100,
-    awaited_1_kafkajs_cpu_us: 200,
-    awaited_1_nats_cpu_us: 400,
-    'added_1_highwater-queue_per_s': 50,
-  };
-  const { summary } = presentClients({ figures, samples: {}, parity: { versions: ['Node 24'] } });
+  const summary = presentClients(
+    resultOfFigures({
+      awaited_1_highwater: { per_s: 600, cpu_us: 100 },
+      awaited_1_kafkajs: { per_s: 300, cpu_us: 200 },
+      awaited_1_nats: { per_s: 1200, cpu_us: 400 },
+      'added_1_highwater-queue': { per_s: 50 },
+    }),
+  );
 
-  test('compares with the highest rate and the lowest cost of the other clients', () => {
-    expect(advantages(figures)).toEqual({
-      awaited_1_per_s_advantage: 0.5,
-      awaited_1_cpu_us_advantage: 2,
-    });
+  test('compares a cost with the lowest of the other clients', () => {
+    expect(summary).toContain('| 100 | – | – | 200 | 400 | 2 |');
   });
 
   test('lists a lost row with its winner, and keeps it in the table', () => {

@@ -1,43 +1,41 @@
 import { describe, expect, test } from 'vitest';
 import { presentComparison } from '../../../bench/compare/presentation.ts';
+import { resultOfFigures } from '../../broker/tools/bench/results.ts';
+
+const present = (rows: Parameters<typeof resultOfFigures>[0]) =>
+  presentComparison(resultOfFigures(rows));
 
 describe('presentComparison', () => {
-  const figures = { kafka_consume_MB_per_s: 600.4, same_client_consume_MB_per_s: 300.2 };
-  const { table } = presentComparison({ figures, samples: {}, parity: {} });
+  const reads = { bulk_kafka: { read_MB_per_s: 600.4 }, bulk_highwater: { read_MB_per_s: 300.2 } };
 
   test('omits unmeasured rows and marks unmeasured systems', () => {
-    expect(table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '–', '600', '–']]);
+    expect(present(reads).table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '–', '600', '–']]);
   });
 
   test('lists higher rates and lower costs as wins for Kafka', () => {
-    const costs = {
-      kafka_kill_gap_ms: 9,
-      same_client_kill_gap_ms: 1,
-      kafka_latency_p99_ms: 1,
-      same_client_latency_p99_ms: 9,
-    };
-    const { summary } = presentComparison({
-      figures: { ...figures, ...costs },
-      samples: {},
-      parity: {},
+    const { summary } = present({
+      ...reads,
+      failover_kafka: { gap_ms: 9 },
+      failover_highwater: { gap_ms: 1 },
+      latency_kafka: { p99_ms: 1 },
+      latency_highwater: { p99_ms: 9 },
     });
     expect(summary).toContain(': *Read*; *Write latency at half load, p99*.');
   });
 
   test("keeps a minor row in the README's table only if a peer wins it", () => {
-    const won = { same_client_lz4_per_s: 3, kafka_lz4_per_s: 2 };
-    const lost = { same_client_zstd_per_s: 2, kafka_zstd_per_s: 3 };
-    const { highlights } = presentComparison({
-      figures: { ...won, ...lost },
-      samples: {},
-      parity: {},
-    });
+    const won = { lz4_highwater: { per_s: 3 }, lz4_kafka: { per_s: 2 } };
+    const lost = { zstd_highwater: { per_s: 2 }, zstd_kafka: { per_s: 3 } };
+    const { highlights } = present({ ...won, ...lost });
     expect(highlights?.slice(1).map(([title]) => title)).toEqual(['Write with zstd (records/s)']);
   });
 
-  test("lists a row that Kafka wins only against the image's version of Node", () => {
-    const rates = { same_client_lz4_per_s: 3, kafka_lz4_per_s: 2, image_lz4_per_s: 1 };
-    const { summary } = presentComparison({ figures: rates, samples: {}, parity: {} });
-    expect(summary).toContain(': *Write with lz4* (only on Node 24).');
+  test('lists a row that Kafka wins only against the older version of Node', () => {
+    const { summary } = present({
+      lz4_highwater: { per_s: 3 },
+      lz4_kafka: { per_s: 2 },
+      lz4_this_node: { per_s: 1 },
+    });
+    expect(summary).toContain(': *Write with lz4* (only on Node 20).');
   });
 });

@@ -8,7 +8,7 @@ import { Network, type NetworkDescription } from '../../../proto/model/network.t
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../../support/built-command.ts';
 import { bundleProgram } from '../../support/bundle-program.ts';
-import { addressOf, Namespaces } from './namespaces.ts';
+import { addressOf, Namespaces } from '../../support/namespaces.ts';
 
 /** The client is at a distance too, or `acks=leader` would measure only noise. */
 const network: NetworkDescription = {
@@ -50,7 +50,8 @@ async function measureBuiltIn(program: string): Promise<Latencies> {
 }
 
 test('the built-in delay gives each acks level the latency of real packets, within 15%', async (context) => {
-  Namespaces.skipUnlessAvailable(context);
+  const missing = Namespaces.missing();
+  context.skip(missing !== undefined, missing);
   const { root, dispose } = await scratch();
   context.onTestFinished(dispose);
   const program = await bundleProgram(join(import.meta.dirname, 'measure-process.ts'));

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import type { Tally } from '../../client/cli/load/records.ts';
-import { driverProgram } from '../peers/locations.ts';
+import { driverProgram } from './locations.ts';
 
 export const driverValueBytes = 1024;
 export const driverNote =
@@ -53,12 +53,14 @@ export interface DriverTopic {
   readonly brokers: readonly string[];
   readonly topic: string;
   readonly partitions: number;
+  /** A command that runs the driver elsewhere, such as in a network namespace. */
+  readonly prefix?: readonly string[] | undefined;
 }
 
 /** Runs a command on a topic. Rejects if the driver reports any error, or hangs. */
 export async function drive(
   command: 'create' | 'produce' | 'await' | 'deliver' | 'transact' | 'consume' | 'share' | 'delete',
-  { protocol, ...topic }: DriverTopic,
+  { protocol, prefix = [], ...topic }: DriverTopic,
   { followUntil, onSample, ...options }: DriverOptions = {},
 ): Promise<DriverResult> {
   const flags = {
@@ -67,7 +69,9 @@ export async function drive(
     follow: followUntil !== undefined,
     ticks: onSample !== undefined,
   };
-  const child = spawn(driverProgram, [
+  const [program, ...start] = [...prefix, driverProgram];
+  const child = spawn(program, [
+    ...start,
     protocol === 'nats' ? `nats-${command}` : command,
     ...Object.entries(flags).map(([name, value]) => `-${name}=${String(value)}`),
   ]);

@@ -5,11 +5,13 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
-import type { TestContext } from 'vitest';
-import type { Host, Network } from '../../../proto/model/network.ts';
+import type { Host, Network } from '../../proto/model/network.ts';
 
 /** Ends a command when its parent does. */
 const asChild = 'setpriv --pdeathsig KILL';
+
+/** Linux's default would limit a connection to about 50 MB/s at 80 ms. */
+const maxBufferBytes = 32 * 1024 * 1024;
 
 export const addressOf = (host: Host): string => `10.85.0.${host === 'client' ? 100 : host}`;
 
@@ -17,38 +19,45 @@ export class Namespaces implements AsyncDisposable {
   readonly #pids = new Map<Host, number | undefined>();
   readonly #children: ChildProcess[] = [];
 
-  static skipUnlessAvailable(context: TestContext): void {
+  /** Says what this machine lacks, if anything. */
+  static missing(): string | undefined {
     const probe = 'ip tuntap add a mode tap && command -v vde_switch && command -v wirefilter';
-    context.skip(
-      spawnSync('unshare', ['--net', 'sh', '-c', probe]).status !== 0,
-      'run as root on Linux, with the packages iproute2, vde-switch and vde-wirefilter installed',
-    );
+    if (spawnSync('unshare', ['--net', 'sh', '-c', probe]).status === 0) return undefined;
+    return 'run as root on Linux, with the packages iproute2, vde-switch and vde-wirefilter installed';
   }
 
   /** Both directions of a wire get the delay of the first. `directory` holds the wires' sockets. */
   async build({ routes }: Network, directory: string): Promise<void> {
     for (const host of new Set(routes.map(({ from }) => from))) {
-      const script = `ip link set lo up; ip address add ${addressOf(host)} dev lo`;
+      const script = `ip link set lo up; ip address add ${addressOf(host)} dev lo
+        for side in r w; do echo 4096 131072 ${maxBufferBytes} >/proc/sys/net/ipv4/tcp_\${side}mem; done`;
       this.#pids.set(host, await this.#createNamespace(script));
     }
     for (const { from, to, state } of routes.filter((one) => `${one.from}` < `${one.to}`)) {
       const socket = join(directory, `wire-${from}-${to}`);
-      await this.#createNamespace(`
+      const delayed = `
         for tap in to-${to} to-${from}; do ip tuntap add $tap mode tap; ip link set $tap up; done
         exec 3<&0
         ${asChild} vde_switch --hub --tap to-${to} --sock ${socket} <&3 >/dev/null &
         until [ -S ${socket}/ctl ]; do kill -0 $!; sleep 0.05; done
         ${asChild} wirefilter -v ${socket}:tap://to-${from} -d ${state.delayMs} <&3 >/dev/null &
-        until [ "$(ip link show | grep -c LOWER_UP)" = 2 ]; do kill -0 $!; sleep 0.05; done
+        until [ "$(ip link show | grep -c LOWER_UP)" = 2 ]; do kill -0 $!; sleep 0.05; done`;
+      const direct = `ip link add to-${to} type veth peer name to-${from}`;
+      await this.#createNamespace(`${state.delayMs > 0 ? delayed : direct}
         ${this.#plugIn(from, to)}
         ${this.#plugIn(to, from)}`);
     }
   }
 
+  /** A command that runs another on a host, until this process ends. */
+  enter(host: Host): string[] {
+    return [...asChild.split(' '), 'nsenter', `--target=${this.#pids.get(host)}`, '--net'];
+  }
+
   /** Starts Node on a host, and resolves to its output once it exits. */
   async runNode(host: Host, args: readonly string[]): Promise<string> {
-    const enter = [`--target=${this.#pids.get(host)}`, '--net'];
-    const child = this.#spawn('nsenter', [...enter, process.execPath, ...args]);
+    const [command = '', ...rest] = [...this.enter(host), process.execPath, ...args];
+    const child = this.#spawn(command, rest);
     let output = '';
     child.stdout.on('data', (chunk: Buffer) => (output += chunk.toString()));
     await once(child, 'close');
