@@ -175,7 +175,8 @@ async function applyFaults(gate: Gate, operation: DiskOperation, path: string): 
     await new Promise((resolve) => setTimeout(resolve, slowMs));
   }
   if (!failing.includes(operation)) return;
-  gate.hit();
+  // The file that measures an idle disk holds no data, so a node need not exit when it fails.
+  if (!path.endsWith('/flush-probe')) gate.hit();
   throw new FileSystemError('EIO', operation, path);
 }
 
