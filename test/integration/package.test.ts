@@ -252,7 +252,7 @@ describe('the installed package', () => {
       ? run('unshare', [...hideProc, `mount -t tmpfs none /proc && ${bench}`], empty)
       : run('sh', ['-c', bench], empty));
     expect(code, err).toBe(0);
-    expect(out).toMatch(/^acks=all, not flushed +[\d,]+ /m);
+    expect(out).toMatch(/^remote-replica, acks=all +[\d,.]+ /m);
     expect(readdirSync(empty)).toEqual(['r.html']);
   });
 
