@@ -1,4 +1,4 @@
-/** What a benchmark in this folder provides, and what it is given. Its rounds and result come from `Run`. */
+/** The interface and shared helpers of the benchmarks in this folder. `Run` collects their samples. */
 
 import type { ProcessClusterOptions } from '../broker/testing/process-cluster.ts';
 import { LocalCluster } from '../broker/tools/bench/local-cluster.ts';

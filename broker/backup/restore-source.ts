@@ -58,7 +58,7 @@ export interface RestoreSource {
   readonly topics: readonly SourceTopic[];
   /** Objects that should exist, but are missing or unreadable. */
   readonly damage: readonly string[];
-  /** What the point never had of these topics and this progress. */
+  /** Records of the selected topics, or of internal ones, that the recovery point did not store. */
   readonly gaps: readonly SourceGap[];
 }
 

@@ -39,7 +39,7 @@ const risks = [
   ],
 ];
 
-/** What differs between the kinds of result. */
+/** The parts of a report that depend on the kind of run. */
 interface View {
   readonly title: string;
   readonly conclusion: readonly string[];

@@ -49,7 +49,7 @@ export interface BenchResult {
   readonly startedAt: string;
   readonly seconds: number;
   readonly machine: MachineFacts;
-  /** What a reader must know to compare the figures, by subject. */
+  /** Descriptions of the load, clusters and settings, keyed by heading. */
   readonly conditions: Readonly<Record<string, string>>;
   readonly rows: readonly Row[];
   readonly warnings: readonly string[];
