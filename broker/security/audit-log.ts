@@ -89,8 +89,8 @@ export class AuditLog {
   }
 
   /** Pass `user` only if such a user exists: an unknown name may be a misplaced password. */
-  loginFailed(host: string, mechanism: string, user?: string): void {
-    this.#write('login-failed', host, { principal: user, host, mechanism });
+  loginFailed(host: string, mechanism: string, code = 'UNAUTHENTICATED', user?: string): void {
+    this.#write('login-failed', host, { principal: user, host, mechanism, code });
   }
 
   denial(

@@ -179,6 +179,7 @@ export class LoginAuthenticator implements Authenticator {
       this.#options.audit.loginFailed(
         host,
         mechanism,
+        HighwaterError.from(caught).code,
         caught instanceof WrongPassword ? caught.user : undefined,
       );
       throw caught;

@@ -46,6 +46,8 @@ const signIn = (kafka: KafkaTestClient, token: string) =>
   startSasl(kafka, 'OAUTHBEARER', `n,,\u0001auth=Bearer ${token}\u0001\u0001`);
 const statusOf = async (token: string) =>
   (await node.fetch('/api/session', `Bearer ${token}`)).status;
+const lastFailedLogin = () =>
+  node.logLines.findLast(({ event }) => event === 'audit-login-failed')?.fields;
 const ended = (feed: Response) => feed.text().catch(() => undefined);
 
 beforeAll(async () => {
@@ -72,6 +74,7 @@ describe('passwords', () => {
       await expect(node.connect({ user, password: 'wrong-sécret' })).rejects.toThrow(
         'invalid user name or password',
       );
+      expect(lastFailedLogin()).toMatchObject({ code: 'UNAUTHENTICATED' });
     },
   );
 
@@ -160,8 +163,9 @@ describe('passwords', () => {
       ).toMatchObject({ isSuperUser: true });
     });
 
-    it('of ordinary users fail with a retriable error', async () => {
+    it('of ordinary users fail with a retriable error, which the audit log names', async () => {
       await expect(signInFrom('127.0.0.1:1', 'anna')).rejects.toMatchObject({ retriable: true });
+      expect(lastFailedLogin()).toMatchObject({ code: 'CONNECTION_LOST' });
     });
 
     it.each(['anna', 'root'])('are not hashed in vain by the SCRAM client of %s', async (user) => {
