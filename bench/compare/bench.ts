@@ -7,7 +7,7 @@ import type { Figures } from '../../broker/tools/bench/result.ts';
 import type { Contenders } from '../../broker/tools/bench/run.ts';
 import { type Bench, type BenchContext } from '../bench.ts';
 import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
-import { finishWriteback, waitForQuietMachine } from '../harness/page-cache.ts';
+import { waitForQuietMachine } from '../harness/page-cache.ts';
 import { driverNote } from '../peers/driver.ts';
 import {
   driverProgram,
@@ -54,7 +54,7 @@ const conditions = {
   kafka: kafkaVersion,
   kafka_settings: [...jvmFlags, ...kafkaSettings].join(' '),
   warm_up:
-    'small batches, then Kafka: 3 to 6 rounds, until two agree within 15%; Highwater: 2 rounds',
+    'small batches, then Kafka: 3 to 10 rounds, until two agree within 15%; Highwater: 2 rounds',
   bulk: '1 GB per round, acknowledged from the page cache, and read from it after writeback',
   flushed: 'the same with flush=ack on Highwater and flush.messages=1 on Kafka',
   latency:
@@ -243,10 +243,8 @@ class Comparison {
   }
 
   #bulkRows(load: string, flush: Flush): Contenders {
-    const request = { onWritten: finishWriteback, readsInGroup: true };
-    const ownLoad = { flush, batchBytes: 1024 * 1024, windowBytes: 32 * 1024 * 1024 };
     return {
-      [`${load}_own_client`]: () => this.#ownClient.take(1.12e9, ownLoad, request),
+      [`${load}_own_client`]: () => this.#systems.highwater.ownThroughput(this.#ownClient, flush),
       ...this.#rows(everySystem, load, (system) => system.throughput(this.#records.bulk, flush)),
     };
   }

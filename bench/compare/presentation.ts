@@ -36,7 +36,7 @@ const lines: readonly Line[] = [
   ['regions_awaited', 'per_s', 'Across regions: awaited writes (records/s)'],
   ['regions_quiet', 'p50_ms', 'Across regions: producer to consumer, median (ms)'],
   ['regions_bulk', 'per_s', 'Across regions: write (records/s of 1 KiB)'],
-  ['regions_transactions', 'p50_ms', 'Across regions: one transaction, median (ms)'],
+  ['regions_transactions', 'per_s', 'Across regions: transactions per second'],
 ];
 
 const nodeName = (version: string): string => `Node ${/\d+/.exec(version)?.[0]}`;

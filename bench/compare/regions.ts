@@ -15,9 +15,10 @@ const distantKafkaSettings = [
   'replica.fetch.response.max.bytes=67108864',
 ];
 
-export const regionsNote = `network namespaces with delayed Ethernet frames and TCP buffers of up to 32 MB; the client is next to every node; Kafka also has ${distantKafkaSettings.join(' ')}`;
+export const regionsNote = `network namespaces with delayed Ethernet frames and TCP buffers of up to 32 MB; the client is next to every node; a long warm-up with small requests, and two rounds for each row; Kafka also has ${distantKafkaSettings.join(' ')}`;
 
 const { awaited, quiet } = workloads;
+const smallRequests = { ...awaited, options: { ...awaited.options, clients: 256 } };
 const loads = {
   regions_one: { ...awaited, options: { ...awaited.options, clients: 1 } },
   regions_awaited: awaited,
@@ -43,17 +44,22 @@ export async function compareRegions(
     kafka: new System('kafka', { ...kafka, prefix }),
   };
   for (const system of Object.values(systems)) await system.createResidentTopic();
+  // These clusters are new, and the rows make too few requests to warm them up.
+  await run.warmUp(1, {
+    regions_highwater: () => systems.highwater.run(smallRequests, 4 * seconds),
+    regions_kafka: () => systems.kafka.run(smallRequests, 20 * seconds),
+  });
   const rounds = [
     ...Object.entries(loads).map(
       ([name, load]) => [name, (at: System) => at.run(load, seconds)] as const,
     ),
-    ['regions_transactions', (at: System) => at.transactions(seconds)] as const,
+    ['regions_transactions', (at: System) => at.transactions(2 * seconds)] as const,
   ];
   for (const [name, round] of rounds) {
     const contenders = Object.fromEntries(
       Object.entries(systems).map(([key, system]) => [`${name}_${key}`, () => round(system)]),
     );
-    await run.warmUp(3, contenders);
+    await run.warmUp(2, contenders);
     await run.measure(count, contenders);
   }
 }

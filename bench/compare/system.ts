@@ -4,6 +4,7 @@ import type { ProcessClusterOptions } from '../../broker/testing/process-cluster
 import type { Figures } from '../../broker/tools/bench/result.ts';
 import { type BenchContext, checkTally, startHighwater } from '../bench.ts';
 import { cpuSecondsOfAll, diskMegabytes } from '../harness/machine.ts';
+import type { OwnClient } from '../harness/own-client.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
 import { HeapProbe, type MeasuredCluster, measureCosts } from '../harness/request-costs.ts';
 import {
@@ -42,9 +43,11 @@ interface Cluster extends MeasuredCluster {
   readonly nodes: readonly SystemNode[];
 }
 
+/** Kafka's default. With its own, Highwater could drop a slow follower within a round, and write fewer copies. */
+const lagSetting = 'replica.lag.time.max.ms=30000';
 /** The topic settings for each flush mode. NATS is measured only at its default. */
 const flushSettings = {
-  highwater: { os: 'flush=os', ack: 'flush=ack' },
+  highwater: { os: `flush=os,${lagSetting}`, ack: `flush=ack,${lagSetting}` },
   kafka: { os: '', ack: 'flush.messages=1' },
   nats: { os: '', ack: '' },
 } as const;
@@ -90,6 +93,32 @@ export class System {
       const read = await this.#transfer(() => drive('consume', topic, limit));
       checkTally(written.result, read.result);
       return { ...written.figures, ...asRead(read.figures) };
+    });
+  }
+
+  /** Like `throughput`, with Highwater's own client. */
+  ownThroughput(client: OwnClient, flush: Flush): Promise<Figures> {
+    const cpuSeconds: number[] = [];
+    const mark = (): number => cpuSeconds.push(cpuSecondsOfAll(this.#cluster.nodes));
+    const load = { flush, batchBytes: 1024 * 1024, windowBytes: 32 * 1024 * 1024 };
+    return this.#leavingNoFiles(async () => {
+      const figures = await client.take(1.12e9, load, {
+        readsInGroup: true,
+        onReady: mark,
+        async onWritten() {
+          mark();
+          await finishWriteback();
+          mark();
+        },
+        onRead: mark,
+      });
+      const [start = NaN, written = NaN, settled = NaN, read = NaN] = cpuSeconds;
+      const gigabytes = ((figures['records'] ?? NaN) * driverValueBytes) / 1e9;
+      return {
+        ...figures,
+        cpu_s_per_GB: (written - start) / gigabytes,
+        read_cpu_s_per_GB: (read - settled) / gigabytes,
+      };
     });
   }
 
@@ -211,19 +240,26 @@ export class System {
     return asRead({ per_s: result.records / result.seconds, ...costs });
   }
 
-  /** Runs a round on a new topic, then waits until its files no longer burden the next round. */
-  async #withTopic(
+  #withTopic(
     partitions: number,
     flush: Flush,
     run: (topic: DriverTopic, created: DriverResult) => Promise<Figures>,
   ): Promise<Figures> {
+    return this.#leavingNoFiles(async () => {
+      const { topic, created } = await this.#createTopic(partitions, flush);
+      const figures = await run(topic, created);
+      await drive('delete', topic);
+      return figures;
+    });
+  }
+
+  /** Runs a round that deletes its topic, then waits until the files no longer burden the next round. */
+  async #leavingNoFiles(round: () => Promise<Figures>): Promise<Figures> {
     const { nodes } = this.#cluster;
     const used = (): Promise<number> => diskMegabytes(nodes.map(({ data }) => data));
     const limit = (await used()) + leftoverMegabytes;
-    const { topic, created } = await this.#createTopic(partitions, flush);
-    const figures = await run(topic, created);
-    await drive('delete', topic);
-    await until(used, (megabytes) => megabytes <= limit, `${topic.topic} is deleted`, 120_000);
+    const figures = await round();
+    await until(used, (megabytes) => megabytes <= limit, 'the topic is deleted', 120_000);
     return figures;
   }
 

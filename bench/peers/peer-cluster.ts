@@ -46,6 +46,9 @@ export const kafkaSettings = [
   'transaction.state.log.num.partitions=6',
   'offsets.topic.num.partitions=6',
   'share.coordinator.state.topic.num.partitions=6',
+  // As many unacknowledged records as Highwater allows.
+  'group.share.partition.max.record.locks=10000',
+  'group.share.max.partition.max.record.locks=10000',
   // Shortens the unmeasured wait for a share group's assignment.
   'group.share.min.heartbeat.interval.ms=500',
   'group.share.heartbeat.interval.ms=500',

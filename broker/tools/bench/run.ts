@@ -14,7 +14,7 @@ export type Contenders = Readonly<Record<string, () => Promise<Figures>>>;
 
 type RowDetails = Pick<Row, 'scenario' | 'timeline'>;
 
-const warmUpRounds = { min: 3, max: 6 };
+const warmUpRounds = { min: 3, max: 10 };
 const maxWarmSpread = 1.15;
 
 export class Run {
@@ -51,7 +51,7 @@ export class Run {
   }
 
   /**
-   * Runs three to six unmeasured rounds of each row, until two in succession agree on `figure` within 15%.
+   * Runs three to ten unmeasured rounds of each row, until two in succession agree on `figure` within 15%.
    * If none do, the run is invalid: it might be measuring a JIT compiler.
    */
   async warmUpUntilStable(figure: string, contenders: Contenders): Promise<void> {

@@ -35,9 +35,10 @@ export interface SampleRequest {
   readonly maxDiskBytes: number;
   /** Reads as a group consumer that iterates over records, instead of over batches. */
   readonly readsInGroup?: boolean;
-  /** Runs once the topic and the producers are ready, and once the load has ended. */
-  readonly onReady?: (topic: string) => Promise<unknown>;
+  /** Runs once the topic and the producers are ready, once the load has ended, and once it is read back. */
+  readonly onReady?: (topic: string) => unknown;
   readonly onWritten?: (first: WriteResult) => unknown;
+  readonly onRead?: () => unknown;
 }
 
 /** The topic of a sample, and where its records start. */
@@ -188,6 +189,7 @@ export class Sampler {
     const readBack =
       followed ??
       (await read(settles ? { count: Infinity, follow: false } : { count: written.records }));
+    await request.onRead?.();
     const mismatch = checkReadBack(scenario, written, readBack.tally);
     if (mismatch !== undefined) throw new Error(mismatch);
     const after = await cluster.describeReplicas(target.topic);

@@ -38,7 +38,7 @@ describe('a benchmark run', () => {
   it.each([
     { speeds: [100, 100, 100], valid: true },
     { speeds: [50, 50, 100, 114], valid: true },
-    { speeds: [10, 20, 30, 40, 50, 60], valid: false },
+    { speeds: [1, 2, 1, 2, 1, 2, 1, 2, 1, 2], valid: false },
   ])('ends the warm-up after $speeds, valid: $valid', async ({ speeds, valid }) => {
     const run = new Run('test', silent, 'long');
     const a = contender(...speeds, 7);
