@@ -120,7 +120,7 @@ describe('highwater bench on a running cluster', () => {
       `${at} --warm-up 0 --acks all --find-max --p99 0ms`,
     );
     expect(rows[0]?.samples).toMatchObject([{ meets_limit: 0 }, { meets_limit: 0 }]);
-    expect(conclusion).toEqual([expect.stringContaining('no rate meets a p99 of 0 ms')]);
+    expect(conclusion).toEqual([expect.stringContaining('misses a p99 of 0 ms')]);
   });
 
   it.each(['--network zones', '--fault cut-off'])(
@@ -166,6 +166,13 @@ describe('highwater bench on a cluster of its own', () => {
     );
     expect(losses[0]).toBeGreaterThan(0);
     expect(losses.slice(1)).toEqual([0, 0]);
+  });
+
+  it('is invalid, instead of reporting no loss, if the load ends before the cut-off', async () => {
+    const { code, err } = await startBench(
+      '--warm-up 0 --rounds 1 --fault cut-off --acks leader --flush os --duration 5s --max-disk 16MiB --record-bytes 500000',
+    ).ended;
+    expect([code, err]).toEqual([4, expect.stringContaining('disk limit before the fault')]);
   });
 
   it('leaves no process or file after Ctrl-C', async () => {

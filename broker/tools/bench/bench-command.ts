@@ -119,7 +119,7 @@ function describeConditions({ clusters, scenarios, settings }: SetUp): BenchResu
   const hasRate = scenarios.map(({ rate }) => isSearch || rate !== undefined);
   const exception = hasRate.includes(true) ? ' unless the row has a rate' : '';
   const at = hasRate.includes(false) ? `, at ${latencyRate} records/s${exception}` : '';
-  const shared = describeShared(scenarios);
+  const shared = describeShared(scenarios, isSearch ? ['acks', 'rate'] : ['acks']);
   return {
     Load: `${shared && `${shared}.\n`}${repeats}Latency is in milliseconds${at}.`,
     ...Object.fromEntries(clusters.map(({ facts }) => [facts.name, describeCluster(facts)])),

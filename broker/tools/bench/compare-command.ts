@@ -21,6 +21,8 @@ export const benchCompareCommand: Command = {
       ...errors.map((error) => `${name} is invalid: ${error}`),
     ]);
     notes.push(...describeDifferences(A, B));
+    if (table.rows.every(([, a, b]) => a === '–' || b === '–'))
+      notes.push('The runs have no row in common. Measure both with the same lists of settings.');
     output.print(
       `A: ${positionals[0]}, from ${A.startedAt}\nB: ${positionals[1]}, from ${B.startedAt}`,
     );

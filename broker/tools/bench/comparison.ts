@@ -11,7 +11,13 @@ import {
 } from './result.ts';
 import type { Table } from './table.ts';
 
-const mainFigures = ['per_s', 'ack_p50_ms', 'ack_p99_ms', 'e2e_p99_ms'];
+const mainFigures = ['per_s', 'MB_per_s', 'ack_p50_ms', 'ack_p99_ms', 'e2e_p99_ms'];
+
+/** The rate of a cut-off is mostly the wait for a new leader. */
+function isMain(figure: string, { fault }: Scenario): boolean {
+  if (figure === 'lost') return fault !== 'none';
+  return fault !== 'cut-off' && mainFigures.includes(figure);
+}
 
 /** Has a line for each main figure of each row of either result. */
 export function comparisonTable(a: BenchResult, b: BenchResult): Table {
@@ -21,9 +27,9 @@ export function comparisonTable(a: BenchResult, b: BenchResult): Table {
   const rows = [...new Set([...a.rows, ...b.rows].map(nameOf))].flatMap((name) => {
     const pair = [a, b].map((run) => run.rows.find((row) => nameOf(row) === name));
     const figures = new Set(pair.flatMap((row) => Object.keys(row?.summary ?? {})));
-    const isScenario = pair.some((row) => row?.scenario !== undefined);
+    const { scenario } = pair[0] ?? pair[1] ?? {};
     return [...figures]
-      .filter((figure) => !isScenario || mainFigures.includes(figure))
+      .filter((figure) => scenario === undefined || isMain(figure, scenario))
       .map((figure) => {
         const [before, after] = pair.map((row) => row?.summary[figure]);
         const medians = [before, after].map((spread) => formatFigure(spread?.median));
@@ -61,6 +67,9 @@ function scenariosOf(...results: readonly BenchResult[]): Scenario[] {
 
 function formatChange(before: Spread | undefined, after: Spread | undefined): string {
   if (before === undefined || after === undefined || before.median === 0) return '–';
-  const percent = Math.round(100 * (after.median / before.median - 1));
-  return `${percent > 0 ? '+' : ''}${percent}%${overlap(before, after) ? ' (within range)' : ''}`;
+  const ratio = after.median / before.median;
+  const percent = (100 * (ratio - 1)).toFixed(ratio < 0.05 ? 1 : 0);
+  const change = `${ratio > 1 ? '+' : ''}${Number(percent)}%`;
+  if (before.min === before.max && after.min === after.max) return `${change} (no range)`;
+  return overlap(before, after) ? `${change} (within range)` : change;
 }

@@ -9,6 +9,8 @@ import { fellBehind } from './warnings.ts';
 const rates = { first: 250, max: 10_000_000 };
 /** Enough for a p99, after the start of the sample, which is not timed. */
 const minRecords = 1_300;
+/** In a shorter sample, a backlog could grow throughout and still meet the limit. */
+const minLimitsPerSample = 10;
 /** Narrows the last doubling to about 9%. */
 const bisections = 3;
 
@@ -24,7 +26,7 @@ export async function findMax(
   const sample = async (rate: number): Promise<boolean> => {
     const figures = await take({
       rate,
-      durationMs: Math.max(durationMs, (1e3 * minRecords) / rate),
+      durationMs: Math.max(durationMs, minLimitsPerSample * maxP99Ms, (1e3 * minRecords) / rate),
     });
     if (figures === undefined) return false;
     const isMet = (figures['ack_p99_ms'] ?? Infinity) <= maxP99Ms && !fellBehind(figures);
@@ -47,12 +49,13 @@ function bestOf({ samples }: Row): Figures | undefined {
   return samples.findLast((sample) => sample['meets_limit'] === 1);
 }
 
-export function concludeSearch({ rows }: BenchResult): string[] {
+export function concludeSearch({ rows, valid }: BenchResult): string[] {
+  if (!valid) return [];
   return rows.map((row) => {
     const [best, last] = [bestOf(row), row.samples.at(-1)];
     const limit = `a p99 of ${last?.['limit_ms']} ms`;
     return best === undefined
-      ? `With ${row.name}, no rate meets ${limit}: at ${rates.first} records/s it is already ${formatFigure(last?.['ack_p99_ms'])} ms.`
+      ? `With ${row.name}, even ${rates.first} records/s misses ${limit}, at ${formatFigure(last?.['ack_p99_ms'])} ms. Try a weaker acks level, --flush os or a higher limit.`
       : `With ${row.name}, the highest rate that meets ${limit} is ${formatFigure(best['offered_per_s'])} records/s.`;
   });
 }

@@ -52,12 +52,12 @@ export function labelsFor(
   return (scenario) => shown.map((setting) => phraseOf(scenario, setting)).join(', ');
 }
 
-/** The settings that all of the scenarios have. */
-export function describeShared(all: readonly Scenario[]): string {
+/** The settings that all of the scenarios have, apart from the `hidden` ones. */
+export function describeShared(all: readonly Scenario[], hidden: readonly Setting[]): string {
   const [first] = all;
   if (first === undefined) return '';
   return settingNames
-    .filter((setting) => setting !== 'acks' && !varies(all, setting))
+    .filter((setting) => !hidden.includes(setting) && !varies(all, setting))
     .map((setting) => phrases[setting](first) + (setting === 'workload' ? ' workload' : ''))
     .filter((phrase) => phrase !== 'no fault' && phrase !== 'no test network')
     .join(', ');

@@ -56,6 +56,8 @@ const maxLeadInMs = 250;
 const readIdleMs = 10_000;
 /** A shorter read is mostly its first fetch, which is not timed. */
 const minReadSeconds = 0.05;
+/** A later cut-off could come after a full-speed load has reached its disk limit. */
+const maxCutOffDelayMs = 1_000;
 /** A record's key and framing, and the header of a batch that may hold only that record. */
 const recordOverheadBytes = 96;
 /** Sends of this size fill the batches of all partitions of a keyed workload. */
@@ -194,6 +196,9 @@ export class Sampler {
     if (mismatch !== undefined) throw new Error(mismatch);
     const after = await cluster.describeReplicas(target.topic);
     const seconds = Math.max(isTimed ? plannedMs / 1_000 : 0, ...writes.map((at) => at.seconds));
+    const isFull = written.records >= load.count * writers.length;
+    if (isFull && !isTimed && seconds < (faultTimes['fault_from_s'] ?? 0))
+      throw new Error('the load reached the disk limit before the fault; raise --max-disk');
     const transfer = { scenario, writes, read: readBack, seconds };
     return {
       ...(request.rate === undefined
@@ -207,7 +212,7 @@ export class Sampler {
     };
   }
 
-  /** Injects the scenario's fault a third of the way into the load. */
+  /** Injects the scenario's fault a third of the way into the load, or sooner for a cut-off. */
   async #injectFault(
     { fault }: Scenario,
     { roles }: Target,
@@ -215,7 +220,8 @@ export class Sampler {
     plannedMs: number,
   ): Promise<Figures> {
     if (fault === 'none' || roles === undefined) return {};
-    await sleep(startMs + plannedMs / 3 - sharedNow(), undefined, { ref: false });
+    const delayMs = Math.min(plannedMs / 3, fault === 'cut-off' ? maxCutOffDelayMs : Infinity);
+    await sleep(startMs + delayMs - sharedNow(), undefined, { ref: false });
     const second = (): number => (sharedNow() - startMs) / 1_000;
     const from = second();
     await this.#options.local?.inject(fault, roles, plannedMs / 3);

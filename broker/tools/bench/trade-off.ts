@@ -2,7 +2,7 @@
 import { plural } from '../../../client/cli/output.ts';
 import type { BarChart } from '../../../client/cli/report/chart.ts';
 import { formatFigure } from '../../../client/cli/report/figures.ts';
-import type { Acks } from '../../../proto/model/acks.ts';
+import { type Acks, acksLevels } from '../../../proto/model/acks.ts';
 import { type NetworkPreset, networkPresets } from '../../../proto/model/network.ts';
 import { labelsFor, levelColors } from './labels.ts';
 import { cutOffMs } from './local-cluster.ts';
@@ -65,10 +65,9 @@ export function tradeOffTable(result: BenchResult): Table {
     ]),
   );
   const rates = loads.flatMap((load) => [`${load}/s`, 'range']);
-  return {
-    header: ['scenario', ...rates, 'ack p50', 'ack p99', 'e2e p50', 'e2e p99', 'lost'],
-    rows,
-  };
+  const header = ['scenario', ...rates, 'ack p50', 'ack p99', 'e2e p50', 'e2e p99', 'lost'];
+  const isShown = (_: string, column: number) => rows.some((row) => row[column] !== '–');
+  return { header: header.filter(isShown), rows: rows.map((row) => row.filter(isShown)) };
 }
 
 /** Narrow charts that stand side by side. */
@@ -98,7 +97,7 @@ export function tradeOffPanels(result: BenchResult): BarChart[] {
     panel('Awaited writes/s', ({ awaited }) => awaited),
     panel('Pipelined writes/s', ({ pipelined }) => pipelined),
     panel('Median ack time (ms)', ({ latency }) => latency?.['ack_p50_ms']),
-    panel('Acked records lost', ({ lost }) => lost),
+    panel('Acked records lost', ({ acks, lost }) => (acks === 'none' ? undefined : lost)),
   ].filter(({ bars }) => bars.some(({ value }) => !Number.isNaN(value)));
 }
 
@@ -106,11 +105,12 @@ export function tradeOffPanels(result: BenchResult): BarChart[] {
 export function tradeOffLegend(result: BenchResult): string[] {
   const networks = new Set(placesOf(result).flatMap(({ network }) => network ?? []));
   const senders = scenarioRows(result).find(({ scenario }) => scenario.windowBytes === 0);
-  const hasCutOff = scenarioRows(result).some(({ scenario }) => scenario.fault === 'cut-off');
+  const hasCutOff = placesOf(result).map(({ levels }) => levels[0]?.lost !== undefined);
+  const gaps = hasCutOff.includes(false) ? ' A dash was not measured.' : '';
   return [
     `Awaited: ${senders?.scenario.producers} senders wait for each record. Pipelined: 16 MiB in flight.`,
-    hasCutOff
-      ? `Lost: under pipelined load, the leader is cut off from the other nodes, and dies ${cutOffMs} ms later.`
+    hasCutOff.includes(true)
+      ? `Lost: under pipelined load, the leader is cut off from the other nodes, and dies ${cutOffMs} ms later.${gaps}`
       : '',
     Array.from(networks, (name) => `${name}: ${networkPresets[name].summary}.`).join(' '),
   ].filter((line) => line !== '');
@@ -130,11 +130,13 @@ function forPayments(places: readonly Place[]): string {
   const cutOffs = lossesAt(places, 'all').length;
   const evidence =
     cutOffs > 0
-      ? `it lost no acknowledged record in ${plural(cutOffs, 'cut-off')} of the leader`
-      : 'an acknowledged record is on every in-sync replica';
+      ? `, and lost no acknowledged record in ${plural(cutOffs, 'cut-off')} of the leader`
+      : '';
+  const advice = `For payments, choose all: it waits for every in-sync replica${evidence}.`;
   const gain = largestGain(places, 'semi-sync', 'all');
+  if (gain === undefined) return advice;
   const safety = cutOffs > 0 ? 'lost none either' : "also survives the leader's loss";
-  return `For payments, choose all: ${evidence}.${gain ? ` If that is too slow, choose semi-sync, which ${safety} and was ${gain}.` : ''}`;
+  return `${advice} If that is too slow, choose semi-sync, which waits only for a majority: it ${safety}, and was ${gain}.`;
 }
 
 function forClicks(places: readonly Place[]): string {
@@ -178,34 +180,36 @@ function explainTies(places: readonly Place[]): string[] {
   const ties = new Map<string, Set<string>>();
   for (const place of places)
     for (const load of loads)
-      for (const [one, other] of [
-        ['leader', 'semi-sync'],
-        ['semi-sync', 'all'],
-      ] as const) {
-        if (compare(place, load, one, other) !== undefined) continue;
-        const sentence = describeTie(place, load, `${one} and ${other}`);
+      for (const tied of findTies(place, load)) {
+        const sentence = describeTie(place, load, tied);
         ties.set(sentence, (ties.get(sentence) ?? new Set<string>()).add(place.name));
       }
   return Array.from(ties, ([sentence, names]) => `On ${list.format(names)}, ${sentence}.`);
 }
 
-function describeTie(place: Place, load: Load, levels: string): string {
-  const { network, levels: all } = place;
-  const tie = (between: string) =>
-    `${load} writes show no measurable difference between ${between}`;
-  if (all.some((level) => level[load]?.min === level[load]?.max))
+/** Pairs of neighbouring levels, or all three if no two of them differ. Kafka has no `semi-sync`. */
+function findTies(place: Place, load: Load): Level[][] {
+  const levels = acksLevels.flatMap((acks) =>
+    place.levels.filter((level) => level.acks === acks && acks !== 'none'),
+  );
+  const isTied = (group: readonly Level[]): boolean =>
+    group.every((one) => group.every((other) => !compare(place, load, one.acks, other.acks)));
+  if (levels.length > 2 && isTied(levels)) return [levels];
+  return levels.map((_, at) => levels.slice(at, at + 2)).filter((pair) => pair[1] && isTied(pair));
+}
+
+function describeTie({ network }: Place, load: Load, tied: readonly Level[]): string {
+  const spreads = tied.flatMap((level) => level[load] ?? []);
+  if (spreads.some(({ min, max }) => min === max))
     return 'there is no measurable difference, because one round says nothing about the noise';
-  const spreads = all.flatMap((level) => (levels.includes(level.acks) && level[load]) || []);
-  const noise = `${tie(levels)}, because the rounds vary more than the levels differ`;
+  const names = tied.length > 2 ? 'the levels' : list.format(tied.map(({ acks }) => acks));
+  const tie = `${load} writes show no measurable difference between ${names}`;
+  const noise = `${tie}, because the rounds vary more than the levels differ`;
   if (spreads.some(({ min, max }) => max > maxQuietRatio * min)) return noise;
-  if (load === 'pipelined') {
-    const isThreeWay = (['leader', 'all'] as const).every(
-      (acks) => compare(place, load, acks, 'semi-sync') === undefined,
-    );
-    return `${tie(isThreeWay ? 'the levels' : levels)}, because enough records are in flight to hide the wait for replicas`;
-  }
+  if (load === 'pipelined')
+    return `${tie}, because enough records are in flight to hide the wait for replicas`;
   const [, near, far] = network === undefined ? [] : networkPresets[network].sitesMs;
-  if (levels.endsWith('all') && near !== undefined && near === far)
-    return `${tie(levels)}, because both followers are equally near`;
-  return near === 0 ? `${tie(levels)}, because the replicas are at no distance` : noise;
+  if (tied[0]?.acks === 'semi-sync' && near !== undefined && near === far)
+    return `${tie}, because both followers are equally near`;
+  return near === 0 ? `${tie}, because the replicas are at no distance` : noise;
 }

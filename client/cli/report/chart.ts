@@ -135,7 +135,7 @@ function drawBars(chart: BarChart): Drawing {
     return [
       heading,
       text(0, middle + 4, label, 'class="label"'),
-      `<rect class="bar c${color % colorCount}" x="${x(0)}" y="${middle - thickness / 2}" width="${Math.max(1, x(value) - x(0))}" height="${thickness}"/>`,
+      `<rect class="bar c${color % colorCount}" x="${x(0)}" y="${middle - thickness / 2}" width="${Math.max(Number.isNaN(value) ? 0 : 1, x(value) - x(0))}" height="${thickness}"/>`,
       from < to ? `<path class="range" d="M${from} ${middle - 3}v6m0-3H${to}m0-3v6"/>` : '',
       text(to + 6, middle + 4, format(bar)),
     ].join('');

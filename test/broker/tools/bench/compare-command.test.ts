@@ -46,6 +46,18 @@ describe('highwater bench compare', () => {
     expect(err).toMatch(/^The runs differ: A has 6 partitions, and B has 1 partition.\nWrote/);
   });
 
+  it('compares what a cut-off lost, and not its rate', async () => {
+    const losing = (lost: number) => resultOf(rowOf({ fault: 'cut-off' }, sampleOf(7, { lost })));
+    const { out } = await compare(losing(1_000), losing(4));
+    expect(out).toMatch(/^lost +1,000 +4 +-99.6% \(no range\)$/m);
+    expect(out).not.toContain('per_s');
+  });
+
+  it('says so if no rows can be paired', async () => {
+    const { err } = await compare(before, resultOf(rowOf({ acks: 'none' }, ...rounds(25))));
+    expect(err).toContain('The runs have no row in common.');
+  });
+
   it('exits with 4 if a run is invalid, and escapes its error in the report', async () => {
     const { code, err, html } = await compare(before, {
       ...before,

@@ -31,7 +31,16 @@ describe('the search for the highest rate', () => {
 
   it('says so if even the lowest rate is too slow', async () => {
     expect(await search(() => ({ ack_p99_ms: 61 }))).toContain(
-      'no rate meets a p99 of 20 ms: at 250 records/s it is already 61 ms',
+      'even 250 records/s misses a p99 of 20 ms, at 61 ms',
     );
+  });
+
+  it('takes samples that are long enough for a backlog to pass a loose limit', async () => {
+    const capacity = 69_000;
+    const samples = await findMax({ maxP99Ms: 1_000, durationMs: 1_000 }, ({ rate, durationMs }) =>
+      Promise.resolve({ offered_per_s: rate, ack_p99_ms: (rate / capacity - 1) * durationMs }),
+    );
+    const best = samples.findLast((sample) => sample['meets_limit'] === 1);
+    expect(best?.['offered_per_s']).toBeLessThan(1.1 * capacity);
   });
 });

@@ -19,7 +19,7 @@ const far = rowsOn('remote-replica', [7_000, 1_250, 250], [1_234, 0, 0]);
 describe('the conclusion of the default benchmark', () => {
   it('recommends a level for payments and one for clicks, with the measured gain and loss', () => {
     expect(concludeTradeOff(resultOf(...near, ...far)).slice(0, 2)).toEqual([
-      'For payments, choose all: it lost no acknowledged record in 2 cut-offs of the leader. If that is too slow, choose semi-sync, which lost none either and was 5 times as fast as all for awaited writes on remote-replica.',
+      'For payments, choose all: it waits for every in-sync replica, and lost no acknowledged record in 2 cut-offs of the leader. If that is too slow, choose semi-sync, which waits only for a majority: it lost none either, and was 5 times as fast as all for awaited writes on remote-replica.',
       'For click events that you can afford to lose, choose leader: it was 5.6 times as fast as semi-sync for awaited writes on remote-replica, but it lost up to 1,234 acknowledged records in a cut-off.',
     ]);
   });
@@ -40,6 +40,24 @@ describe('the conclusion of the default benchmark', () => {
     expect(concludeTradeOff(resultOf(...rows)).join('\n')).toMatch(
       new RegExp(`no measurable difference[^.]*, because ${reason}`),
     );
+  });
+
+  it('does not call the levels alike if the weakest and the strongest differ', () => {
+    const text = concludeTradeOff(resultOf(...rowsOn('local', [1_180, 1_090, 1_000], []))).join();
+    expect(text).toContain('awaited writes show no measurable difference between leader and semi');
+    expect(text).not.toContain('awaited writes show no measurable difference between the levels');
+  });
+
+  it('compares only the levels that Kafka has', () => {
+    const kafka = far
+      .filter(({ scenario }) => scenario.acks !== 'semi-sync')
+      .map((row) => ({ ...row, scenario: { ...row.scenario, cluster: 'Kafka' } }));
+    const ties = concludeTradeOff(resultOf(...far, ...kafka));
+    expect(ties.filter((sentence) => sentence.startsWith('On Kafka'))).toEqual([
+      expect.stringContaining(
+        'pipelined writes show no measurable difference between leader and all',
+      ),
+    ]);
   });
 
   it('is left out if the run is invalid, or lacks a level', () => {
