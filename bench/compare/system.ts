@@ -1,11 +1,10 @@
 /** The rounds of `compare`, which the driver runs in the same way against every system. */
-import { until } from '../../broker/testing/cluster-view.ts';
 import type { ProcessClusterOptions } from '../../broker/testing/process-cluster.ts';
 import type { Figures } from '../../broker/tools/bench/result.ts';
 import { type BenchContext, checkTally, startHighwater } from '../bench.ts';
-import { cpuSecondsOfAll, diskMegabytes } from '../harness/machine.ts';
+import { cpuSecondsOfAll } from '../harness/machine.ts';
 import type { OwnClient } from '../harness/own-client.ts';
-import { finishWriteback } from '../harness/page-cache.ts';
+import { finishWriteback, leavingNoFiles } from '../harness/page-cache.ts';
 import { HeapProbe, type MeasuredCluster, measureCosts } from '../harness/request-costs.ts';
 import {
   type DriverOptions,
@@ -57,8 +56,6 @@ const shareConsumers = 8;
 const recordsPerTransaction = 10;
 /** By default, franz-go refreshes metadata at most every 5 s. An earlier kill would measure that. */
 const killAtSecond = 6;
-/** Allows for the growth of internal topics while waiting for a deletion. */
-const leftoverMegabytes = 200;
 
 /** Starts three Highwater nodes that report their heap statistics. */
 export async function startSystem(
@@ -101,7 +98,7 @@ export class System {
     const cpuSeconds: number[] = [];
     const mark = (): number => cpuSeconds.push(cpuSecondsOfAll(this.#cluster.nodes));
     const load = { flush, batchBytes: 1024 * 1024, windowBytes: 32 * 1024 * 1024 };
-    return this.#leavingNoFiles(async () => {
+    return leavingNoFiles(this.#cluster.nodes, async () => {
       const figures = await client.take(1.12e9, load, {
         readsInGroup: true,
         onReady: mark,
@@ -245,22 +242,12 @@ export class System {
     flush: Flush,
     run: (topic: DriverTopic, created: DriverResult) => Promise<Figures>,
   ): Promise<Figures> {
-    return this.#leavingNoFiles(async () => {
+    return leavingNoFiles(this.#cluster.nodes, async () => {
       const { topic, created } = await this.#createTopic(partitions, flush);
       const figures = await run(topic, created);
       await drive('delete', topic);
       return figures;
     });
-  }
-
-  /** Runs a round that deletes its topic, then waits until the files no longer burden the next round. */
-  async #leavingNoFiles(round: () => Promise<Figures>): Promise<Figures> {
-    const { nodes } = this.#cluster;
-    const used = (): Promise<number> => diskMegabytes(nodes.map(({ data }) => data));
-    const limit = (await used()) + leftoverMegabytes;
-    const figures = await round();
-    await until(used, (megabytes) => megabytes <= limit, 'the topic is deleted', 120_000);
-    return figures;
   }
 
   async #createTopic(

@@ -1,19 +1,21 @@
 /** The benchmarks behind the floors for throughput and memory. All use three nodes and `acks=all`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../broker/testing/cluster-view.ts';
+import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import type { LocalCluster } from '../../broker/tools/bench/local-cluster.ts';
-import type { Figures, Scenario } from '../../broker/tools/bench/result.ts';
+import type { Figures } from '../../broker/tools/bench/result.ts';
 import { LoadGenerator } from '../../client/cli/load/generator.ts';
-import { connect } from '../../client/index.ts';
+import { type Client, connect } from '../../client/index.ts';
+import type { TopicId } from '../../proto/model/ids.ts';
 import { type Bench, type BenchContext, startHighwater } from '../bench.ts';
 import { cpuSecondsOf, rssAnonMegabytes } from '../harness/machine.ts';
 import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
-import { finishWriteback, HeldMemory, warmMemory } from '../harness/page-cache.ts';
+import { finishWriteback, HeldMemory, leavingNoFiles, warmMemory } from '../harness/page-cache.ts';
 import { workerFlags } from '../harness/worker.ts';
-import { BarePipeline } from '../pipeline/bare-pipeline.ts';
+import { BarePipeline, type PipelineRound } from '../pipeline/bare-pipeline.ts';
 
 const MiB = 1024 * 1024;
-const batchBytes = 512 * 1024;
+/** Small batches warm up faster, because V8 optimizes by the number of calls and not of bytes. */
+const warmUpBatchBytes = 16 * 1024;
 /** A round of this size finishes before the warmed pages are reclaimed. */
 const roundBytes = 300e6;
 
@@ -32,49 +34,83 @@ export const replicateBench: Bench = {
   async measure(context) {
     await using local = await startHighwater(context);
     await using ours = await openOwnClient(context, local, workerFlags);
-    // A batch of one large record leaves out nearly all of the client's cost.
-    const load = { recordBytes: batchBytes - 100, partitions: 1, windowBytes: 64 * MiB };
-    await compareWithBare(context, ours, {
-      all_os_512K: { ...load, flush: 'os' },
-      all_ack_512K: { ...load, flush: 'ack' },
+    await using bare = await BarePipeline.start(context.directory);
+    const sides = { local, client: ours.client, bare };
+    const contenders = (name: string, round: PipelineRound) => ({
+      [name]: () => writeReadyMade(sides, round),
+      [`${name}_bare`]: () => bare.run(round),
     });
+    await context.run.warmUp(3, contenders('small', roundOf(context, 'os', warmUpBatchBytes)));
+    for (const flush of ['os', 'ack'] as const) {
+      const name = `all_${flush}_512K`;
+      await context.run.measure(
+        context.isQuick ? 5 : 11,
+        contenders(name, roundOf(context, flush)),
+      );
+      context.run.addRatio(name, 'vs_bare', 'MB_per_s', `${name}_bare`);
+    }
     await context.run.measure(1, { stalled: () => measureStalled(context, local, ours) });
     return bareConditions;
   },
 };
 
+function roundOf(
+  { scale }: BenchContext,
+  flush: PipelineRound['flush'],
+  batchBytes = 512 * 1024,
+): PipelineRound {
+  return { flush, batchBytes, count: Math.floor((roundBytes * scale) / batchBytes) };
+}
+
+/** Points the bare pipeline's producer at Highwater, so that only the servers differ. */
+function writeReadyMade(
+  { local, client, bare }: { local: LocalCluster; client: Client; bare: BarePipeline },
+  { flush, batchBytes, count }: PipelineRound,
+): Promise<Figures> {
+  const { processes } = local;
+  const topic = 'ready-made';
+  return leavingNoFiles(processes.nodes, async () => {
+    const spec = { name: topic, partitions: 1, replicationFactor: 3, config: { flush } };
+    const { topicId } = await client.admin.createTopic(spec);
+    // The bare producer cannot retry, so another one waits until the leader takes writes.
+    await using producer = client.producer();
+    await producer.send({ topic, value: '' });
+    const { grpc: address } = processes.node(
+      await waitForLeader(client, { topic, partition: 0 }, 3),
+    );
+    const request = { address, topicId: topicId as TopicId, batchBytes, count };
+    const figures = await bare.send(request, processes.nodes);
+    for (const { id } of processes.nodes) {
+      let found = -1;
+      const reader = client.reader({ topic, follow: false, level: 'any', readFrom: id });
+      for await (const _ of reader) found++;
+      if (found !== count) throw new Error(`node ${id} has ${found} of ${count} batches`);
+    }
+    await client.admin.deleteTopic(topic);
+    return figures;
+  });
+}
+
 export const produceBench: Bench = {
   purpose: "One producer's throughput against a pipeline with no broker logic.",
   async measure(context) {
+    const { run, directory, scale } = context;
     await using local = await startHighwater(context);
     await using ours = await openOwnClient(context, local, workerFlags);
-    await compareWithBare(context, ours, {
-      batch_1KB: { partitions: 1, batchBytes: MiB, flush: 'os' },
-    });
+    await using bare = await BarePipeline.start(directory);
+    const onReady = () => warmMemory(directory, 3 * roundBytes * scale);
+    const load = { partitions: 1, batchBytes: MiB, flush: 'os' } as const;
+    const contenders = {
+      batch_1KB: () => ours.take(roundBytes, load, { onReady }),
+      batch_1KB_bare: () => bare.run(roundOf(context, 'os')),
+    };
+    await run.warmUp(1, { bare: () => bare.run(roundOf(context, 'os', warmUpBatchBytes)) });
+    await run.warmUp(3, contenders);
+    await run.measure(context.isQuick ? 3 : 11, contenders);
+    run.addRatio('batch_1KB', 'vs_bare', 'MB_per_s', 'batch_1KB_bare');
     return bareConditions;
   },
 };
-
-async function compareWithBare(
-  { run, directory, scale, isQuick }: BenchContext,
-  ours: OwnClient,
-  loads: Readonly<Record<string, Partial<Scenario> & Pick<Scenario, 'flush'>>>,
-): Promise<void> {
-  await using bare = await BarePipeline.start(directory);
-  const onReady = () => warmMemory(directory, 3 * roundBytes * scale);
-  const runBare = (flush: Scenario['flush'], bytes: number) =>
-    bare.run({ flush, batchBytes: bytes, count: Math.floor((roundBytes * scale) / bytes) });
-  await run.warmUp(2, { bare: () => runBare('os', 16 * 1024) });
-  for (const [name, load] of Object.entries(loads)) {
-    const contenders = {
-      [name]: () => ours.take(roundBytes, load, { onReady }),
-      [`${name}_bare`]: () => runBare(load.flush, batchBytes),
-    };
-    await run.warmUp(3, contenders);
-    await run.measure(isQuick ? 3 : 11, contenders);
-    run.addRatio(name, 'vs_bare', 'MB_per_s', `${name}_bare`);
-  }
-}
 
 /** The peak memory of a node under full load, while four consumers and a follower are frozen. */
 async function measureStalled(

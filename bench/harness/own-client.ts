@@ -6,6 +6,7 @@ import { type SampleRequest, Sampler } from '../../broker/tools/bench/sampler.ts
 import { workloads } from '../../broker/tools/bench/workloads.ts';
 import { connect } from '../../client/index.ts';
 import type { BenchContext } from '../bench.ts';
+import { leavingNoFiles } from './page-cache.ts';
 
 const bulk: Scenario = {
   ...workloads.bulk,
@@ -31,7 +32,9 @@ export async function openOwnClient(
     request: Partial<SampleRequest> = {},
   ): Promise<Figures> => {
     const size = { durationMs: 300_000, maxDiskBytes: 3 * bytes * context.scale };
-    const figures = await sampler.take({ ...bulk, ...load }, { ...size, ...request });
+    const figures = await leavingNoFiles(local.processes.nodes, () =>
+      sampler.take({ ...bulk, ...load }, { ...size, ...request }),
+    );
     if (figures['disturbed'] === 1 && load.network === undefined)
       throw new Error('a leader changed, or a replica fell out of sync');
     return figures;
@@ -39,6 +42,7 @@ export async function openOwnClient(
   await sampler.open(bulk);
   await take(context.isQuick ? 100e6 : 400e6, { isKeyed: true, partitions: 3, batchBytes: 4_096 });
   return {
+    client,
     take,
     async [Symbol.asyncDispose]() {
       await sampler.close();

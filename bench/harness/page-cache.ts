@@ -14,7 +14,8 @@ import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { readProc } from './machine.ts';
+import { until } from '../../broker/testing/cluster-view.ts';
+import { diskMegabytes, readProc } from './machine.ts';
 
 const piece = Buffer.alloc(4 * 1024 * 1024, 1);
 /** Allowance for socket buffers and heap growth, on top of a round's files. */
@@ -85,6 +86,21 @@ function unusedBytes(): number {
 /** Writes all dirty pages to disk. Writeback in the background can halve the speed of a read. */
 export async function finishWriteback(): Promise<void> {
   await promisify(execFile)('sync');
+}
+
+/** Allows for the growth of internal topics while waiting for a deletion. */
+const leftoverMegabytes = 200;
+
+/** Runs a round that deletes its topic, then waits until the files no longer burden the next round. */
+export async function leavingNoFiles<Result>(
+  nodes: ReadonlyArray<{ readonly data: string }>,
+  round: () => Promise<Result>,
+): Promise<Result> {
+  const used = (): Promise<number> => diskMegabytes(nodes.map(({ data }) => data));
+  const limit = (await used()) + leftoverMegabytes;
+  const result = await round();
+  await until(used, (megabytes) => megabytes <= limit, 'the topic is deleted', 120_000);
+  return result;
 }
 
 const stallMs = 10;

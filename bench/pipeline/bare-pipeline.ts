@@ -65,17 +65,24 @@ export class BarePipeline implements AsyncDisposable {
         this.#hops.map((hop, index) => hop.call(call(paths[index] ?? '')) as Promise<Response>),
       );
     await each((path) => ({ kind: 'begin', path, flush }));
-    await warmMemory(this.#directory, 3 * count * batchBytes);
-    const cpuBefore = cpuSecondsOfAll(this.#hops);
-    const sent = await this.#producer.call({ grpcPort: this.#grpcPort, batchBytes, count });
-    const bytes = count * batchBytes;
-    const cpuSeconds = cpuSecondsOfAll(this.#hops) - cpuBefore;
+    const address = `127.0.0.1:${this.#grpcPort}`;
+    const figures = await this.send({ address, batchBytes, count }, this.#hops);
     const found = await each<VerifyResponse>((path) => ({ kind: 'verify', path }));
     await Promise.all(paths.map((path) => rm(path)));
     for (const file of found)
-      if (file.batches !== count || file.bytes !== bytes || file.damaged > 0)
+      if (file.batches !== count || file.bytes !== count * batchBytes || file.damaged > 0)
         throw new Error(`a file has ${file.batches} of ${count} batches, ${file.damaged} damaged`);
-    return { MB_per_s: bytes / 1e6 / sent.seconds, cpu_s_per_GB: cpuSeconds / (bytes / 1e9) };
+    return figures;
+  }
+
+  /** Times the pipeline's producer against any three servers, and measures their CPU. */
+  async send(request: SendRequest, servers: ReadonlyArray<{ pid: number }>): Promise<Figures> {
+    const bytes = request.count * request.batchBytes;
+    await warmMemory(this.#directory, 3 * bytes);
+    const cpuBefore = cpuSecondsOfAll(servers);
+    const { seconds } = await this.#producer.call(request);
+    const cpuSeconds = cpuSecondsOfAll(servers) - cpuBefore;
+    return { MB_per_s: bytes / 1e6 / seconds, cpu_s_per_GB: cpuSeconds / (bytes / 1e9) };
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

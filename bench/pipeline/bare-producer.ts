@@ -1,44 +1,93 @@
-/** The bare pipeline's producer: streams pre-built batches over grpc-js, up to `inFlightBytes`. */
-import type { ClientDuplexStream } from '@grpc/grpc-js';
+/** Streams ready-made batches over grpc-js, to the bare pipeline or to a Highwater node, with no client library. */
 import { serveWorker } from '../../client/cli/load/worker.ts';
+import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
+import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
+import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { openStream } from './bare-transport.ts';
 import { BatchPool } from './batches.ts';
 import { inFlightBytes, type SendRequest, type SendResponse } from './requests.ts';
 
-let stream: ClientDuplexStream<Buffer, Buffer> | undefined;
+interface Events {
+  onAcknowledged(batches: number): void;
+  onDrain(): void;
+  onError(error: Error): void;
+}
 
-async function send({ grpcPort, batchBytes, count }: SendRequest): Promise<SendResponse> {
+/** `write` returns false when the stream is full, and `onDrain` follows. */
+interface Sink {
+  write(batch: Buffer): boolean;
+  end(): void;
+}
+
+const connector = new GrpcConnector({ clock: nodeClock });
+/** Connections last for the whole run, so that no round pays for growing their windows. */
+const channels = new Map<string, RpcChannel>();
+let bareStream: ReturnType<typeof openStream> | undefined;
+
+function bareSink(address: string, events: Events): Sink {
+  bareStream ??= openStream(address);
+  const stream = bareStream;
+  const onData = (bytes: Buffer): void => events.onAcknowledged(bytes.readUInt32BE(0));
+  const { onDrain, onError } = events;
+  stream.on('data', onData).on('drain', onDrain).on('error', onError);
+  return {
+    write: (batch) => stream.write(batch),
+    end: () => stream.off('data', onData).off('drain', onDrain).off('error', onError),
+  };
+}
+
+function highwaterSink(address: string, topicId: TopicId, events: Events): Sink {
+  const channel = channels.get(address) ?? connector.connect(address, 'bench');
+  channels.set(address, channel);
+  let [requestId, acknowledged] = [0, 0];
+  const stream = channel.stream(produceService.produceStream, {
+    onMessage({ partitions: [result] }) {
+      if (result?.outcome?.kind === 'receipt') events.onAcknowledged(++acknowledged);
+      else events.onError(new Error(`a batch was rejected: ${JSON.stringify(result?.outcome)}`));
+    },
+    onDrain: events.onDrain,
+    onClose: (error) => events.onError(error ?? new Error('the produce stream ended')),
+  });
+  const target = { topicId, topic: '', partition: partitionNumber(0), records: [] };
+  return {
+    write: (batch) =>
+      stream.send({
+        ...{ requestId: requestId++, acks: 'all', timeoutMs: 60_000 },
+        ...{ partitions: [{ ...target, batchBytes: batch.length }], batches: [batch] },
+      }),
+    end: () => stream.end(),
+  };
+}
+
+async function send({ address, topicId, batchBytes, count }: SendRequest): Promise<SendResponse> {
   const pool = BatchPool.of(batchBytes);
-  stream ??= openStream(grpcPort);
-  const open = stream;
   const capacity = Math.max(1, Math.floor(inFlightBytes / batchBytes));
   const startedAt = performance.now();
-  const acknowledged = await new Promise<number>((resolve, reject) => {
-    let sent = 0;
-    let acked = 0;
-    let isWaiting = false;
+  await new Promise<void>((resolve, reject) => {
+    let [sent, acknowledged, isFull] = [0, 0, false];
     const push = (): void => {
-      while (!isWaiting && sent < count && sent - acked < capacity) {
-        if (open.write(pool.at(sent++))) continue;
-        isWaiting = true;
-        open.once('drain', () => {
-          isWaiting = false;
-          push();
-        });
-      }
+      while (!isFull && sent < count && sent - acknowledged < capacity)
+        isFull = !sink.write(pool.at(sent++));
     };
-    const onData = (bytes: Buffer): void => {
-      acked = bytes.readUInt32BE(0);
-      if (acked < count) return push();
-      open.off('data', onData);
-      resolve(acked);
+    const events: Events = {
+      onAcknowledged(batches) {
+        acknowledged = batches;
+        if (acknowledged < count) return push();
+        resolve();
+        sink.end();
+      },
+      onDrain() {
+        isFull = false;
+        push();
+      },
+      onError: reject,
     };
-    open.on('data', onData);
-    open.once('error', reject);
+    const sink = topicId ? highwaterSink(address, topicId, events) : bareSink(address, events);
     push();
   });
-  open.removeAllListeners('error');
-  return { seconds: (performance.now() - startedAt) / 1000, acknowledged };
+  return { seconds: (performance.now() - startedAt) / 1000 };
 }
 
 serveWorker(send);

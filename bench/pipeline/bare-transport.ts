@@ -124,8 +124,8 @@ const options = {
   'grpc.use_local_subchannel_pool': 1,
 };
 
-export function openStream(port: number): ClientDuplexStream<Buffer, Buffer> {
-  const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+export function openStream(address: string): ClientDuplexStream<Buffer, Buffer> {
+  const client = new Client(address, credentials.createInsecure(), {
     ...options,
     'grpc.enable_http_proxy': 0,
   });

@@ -1,4 +1,5 @@
 /** Messages between a benchmark and the bare pipeline's processes. */
+import type { TopicId } from '../../proto/model/ids.ts';
 
 /** Opens an empty file for the next round. */
 interface BeginRequest {
@@ -35,14 +36,15 @@ export type HopRequest = ConnectRequest | BeginRequest | VerifyRequest;
 
 /** Sends `count` batches and waits for the last acknowledgement. */
 export interface SendRequest {
-  readonly grpcPort: number;
+  readonly address: string;
+  /** Given if the address is that of a Highwater node, which leads the topic's first partition. */
+  readonly topicId?: TopicId;
   readonly batchBytes: number;
   readonly count: number;
 }
 
 export interface SendResponse {
   readonly seconds: number;
-  readonly acknowledged: number;
 }
 
 /** The most that the bare producer has in flight. */
