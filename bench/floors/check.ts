@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { type BenchResult, type Spread, spreadOf } from '../../broker/tools/bench/result.ts';
 import { median } from '../../client/cli/report/figures.ts';
 import { parseToolOptions } from '../../test/support/tool-options.ts';
+import { baselinePath } from '../harness/baseline.ts';
 
 /** A limit of 0 is not subject to noise, so it must hold in every run. */
 type Floor = readonly [
@@ -18,6 +19,9 @@ const floors: Readonly<Record<string, readonly Floor[]>> = {
   replicate: [
     ['all_os_512K', 'vs_bare', 'median', '>=', 0.7],
     ['all_ack_512K', 'vs_bare', 'median', '>=', 0.65],
+    ['all_os_512K', 'cpu_vs_bare', 'median', '<=', 2],
+    ['all_os_512K', 'read_cpu_vs_bare', 'median', '<=', 4.2],
+    ['awaited', 'cpu_vs_bare', 'median', '<=', 1.3],
     ['stalled', 'rss_MB', 'max', '<=', 256],
   ],
   produce: [['batch_1KB', 'vs_bare', 'median', '>=', 0.6]],
@@ -37,27 +41,38 @@ const floors: Readonly<Record<string, readonly Floor[]>> = {
   ],
 };
 
+/** How much worse than the baseline a figure may be. */
+const tolerance = 0.15;
+
 const usage = `Checks the regression floors. Use an otherwise idle machine.
 
   npm run floors -- [${Object.keys(floors).join('] [')}]
 
-A benchmark that misses a floor runs twice more, and its medians decide.`;
+A benchmark that misses a floor runs twice more, and its medians decide.
+
+The floors were set on one machine. If BENCH_BASELINE names a built checkout, it then runs there too,
+and a floor is missed only if the figure is also ${100 * tolerance}% worse than the baseline's.`;
 
 /** Throws if the run is not valid. */
-function measure(bench: string): BenchResult {
+function measure(bench: string, cwd?: string): BenchResult {
   const args = ['run', '-s', 'bench', '--', bench, '--quick', '--json'];
   return JSON.parse(
-    String(execFileSync('npm', args, { stdio: ['ignore', 'pipe', 2] })),
+    String(execFileSync('npm', args, { cwd, stdio: ['ignore', 'pipe', 2] })),
   ) as BenchResult;
 }
 
-function judge(bench: string, runs: readonly BenchResult[]) {
+function judge(bench: string, runs: readonly BenchResult[], baselineRuns: readonly BenchResult[]) {
   return (floors[bench] ?? []).map(([row, figure, of, bound, limit]) => {
-    const values = runs.map((result) => spreadOf(result, row, figure)?.[of] ?? Number.NaN);
+    const read = (result: BenchResult) => spreadOf(result, row, figure)?.[of] ?? Number.NaN;
+    const [values, theirs] = [runs.map(read), baselineRuns.map(read)];
     const value = limit === 0 ? Math.max(...values) : median(values);
+    const reaches = (level: number, margin = 0): boolean =>
+      bound === '>=' ? value >= level * (1 - margin) : value <= level * (1 + margin);
+    const beside = theirs.length > 0 ? `, baseline ${theirs.join(', ')}` : '';
     return {
-      text: `${bench} ${row} ${figure}: ${values.join(', ')}, floor ${bound} ${limit}`,
-      holds: bound === '>=' ? value >= limit : value <= limit,
+      text: `${bench} ${row} ${figure}: ${values.join(', ')}, floor ${bound} ${limit}${beside}`,
+      holds:
+        reaches(limit) || (limit > 0 && theirs.length > 0 && reaches(median(theirs), tolerance)),
     };
   });
 }
@@ -66,8 +81,13 @@ const { positionals } = parseToolOptions(usage, { allowPositionals: true });
 for (const bench of positionals.length > 0 ? positionals : Object.keys(floors)) {
   if (!(bench in floors)) throw new Error(`"${bench}" has no floors; see --help`);
   const runs = [measure(bench)];
-  if (judge(bench, runs).some(({ holds }) => !holds)) runs.push(measure(bench), measure(bench));
-  for (const { text, holds } of judge(bench, runs)) {
+  const baselineRuns: BenchResult[] = [];
+  if (judge(bench, runs, []).some(({ holds }) => !holds))
+    for (let repeat = 0; repeat < 2; repeat++) {
+      if (baselinePath) baselineRuns.push(measure(bench, baselinePath));
+      runs.push(measure(bench));
+    }
+  for (const { text, holds } of judge(bench, runs, baselineRuns)) {
     console.log(`${holds ? 'holds ' : 'MISSED'} ${text}`);
     if (!holds) process.exitCode = 1;
   }

@@ -1,14 +1,15 @@
 /** The benchmarks behind the floors for throughput and memory. All use three nodes and `acks=all`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
+import { until } from '../../broker/testing/cluster-view.ts';
 import type { LocalCluster } from '../../broker/tools/bench/local-cluster.ts';
 import type { Figures } from '../../broker/tools/bench/result.ts';
 import { LoadGenerator } from '../../client/cli/load/generator.ts';
+import { intervalMs, type WriteResult } from '../../client/cli/load/write-load.ts';
 import { type Client, connect } from '../../client/index.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { type Bench, type BenchContext, startHighwater } from '../bench.ts';
-import { cpuSecondsOf, rssAnonMegabytes } from '../harness/machine.ts';
-import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
+import { cpuSecondsOf, cpuSecondsOfAll, rssAnonMegabytes } from '../harness/machine.ts';
+import { openOwnClient } from '../harness/own-client.ts';
 import { finishWriteback, HeldMemory, leavingNoFiles, warmMemory } from '../harness/page-cache.ts';
 import { workerFlags } from '../harness/worker.ts';
 import { BarePipeline, type PipelineRound } from '../pipeline/bare-pipeline.ts';
@@ -30,64 +31,78 @@ const bareConditions = {
 };
 
 export const replicateBench: Bench = {
-  purpose: 'Replication against a pipeline with no broker logic, and memory while readers stall.',
+  purpose: 'Speed and CPU against a pipeline with no broker logic, and memory while readers stall.',
   async measure(context) {
+    const { run, directory } = context;
+    await run.measure(1, { stalled: () => measureStalled(context) });
     await using local = await startHighwater(context);
-    await using ours = await openOwnClient(context, local, workerFlags);
-    await using bare = await BarePipeline.start(context.directory);
-    const sides = { local, client: ours.client, bare };
+    await using client = await connect(local.connectOptions);
+    await using bare = await BarePipeline.start(directory);
+    // V8 would drop a node's optimized code with its last topic.
+    await client.admin.createTopic({ name: 'resident', partitions: 3 });
     const contenders = (name: string, round: PipelineRound) => ({
-      [name]: () => writeReadyMade(sides, round),
+      [name]: () => writeReadyMade({ local, client, bare }, round),
       [`${name}_bare`]: () => bare.run(round),
     });
-    await context.run.warmUp(3, contenders('small', roundOf(context, 'os', warmUpBatchBytes)));
-    for (const flush of ['os', 'ack'] as const) {
-      const name = `all_${flush}_512K`;
-      await context.run.measure(
-        context.isQuick ? 5 : 11,
-        contenders(name, roundOf(context, flush)),
-      );
-      context.run.addRatio(name, 'vs_bare', 'MB_per_s', `${name}_bare`);
+    const count = Math.ceil(10_000 * context.scale);
+    const rows = {
+      awaited: { flush: 'os', batchBytes: 256, count, window: 4 },
+      all_os_512K: bulkRound(context, 'os'),
+      all_ack_512K: bulkRound(context, 'ack'),
+    } as const;
+    await run.warmUp(2, contenders('small', bulkRound(context, 'os', warmUpBatchBytes)));
+    for (const [name, round] of Object.entries(rows)) {
+      await run.warmUp(2, contenders(name, round));
+      await run.measure(context.isQuick ? 5 : 11, contenders(name, round));
+      run.addRatio(name, 'vs_bare', 'MB_per_s', `${name}_bare`);
+      run.addRatio(name, 'cpu_vs_bare', 'cpu_s_per_GB', `${name}_bare`);
     }
-    await context.run.measure(1, { stalled: () => measureStalled(context, local, ours) });
-    return bareConditions;
+    run.addRatio('all_os_512K', 'read_cpu_vs_bare', 'read_cpu_s_per_GB', 'all_os_512K_bare');
+    return {
+      ...bareConditions,
+      Reads: 'the nodes serve each replica; bare only reads and verifies',
+    };
   },
 };
 
-function roundOf(
+function bulkRound(
   { scale }: BenchContext,
   flush: PipelineRound['flush'],
   batchBytes = 512 * 1024,
 ): PipelineRound {
-  return { flush, batchBytes, count: Math.floor((roundBytes * scale) / batchBytes) };
+  const count = Math.floor((roundBytes * scale) / batchBytes);
+  return { flush, batchBytes, count, window: (64 * MiB) / batchBytes };
 }
 
 /** Points the bare pipeline's producer at Highwater, so that only the servers differ. */
 function writeReadyMade(
   { local, client, bare }: { local: LocalCluster; client: Client; bare: BarePipeline },
-  { flush, batchBytes, count }: PipelineRound,
+  { flush, ...load }: PipelineRound,
 ): Promise<Figures> {
-  const { processes } = local;
+  const { nodes } = local.processes;
   const topic = 'ready-made';
-  return leavingNoFiles(processes.nodes, async () => {
-    const spec = { name: topic, partitions: 1, replicationFactor: 3, config: { flush } };
-    const { topicId } = await client.admin.createTopic(spec);
+  return leavingNoFiles(nodes, async () => {
+    // Each node keeps its role, and the code for it stays optimized, as in the bare pipeline.
+    const spec = { name: topic, assignment: [[1, 2, 3]], config: { flush } };
+    const topicId = (await client.admin.createTopic(spec)).topicId as TopicId;
     // The bare producer cannot retry, so another one waits until the leader takes writes.
     await using producer = client.producer();
     await producer.send({ topic, value: '' });
-    const { grpc: address } = processes.node(
-      await waitForLeader(client, { topic, partition: 0 }, 3),
+    const figures = await bare.send(
+      { address: local.processes.node(1).grpc, topicId, ...load },
+      nodes,
     );
-    const request = { address, topicId: topicId as TopicId, batchBytes, count };
-    const figures = await bare.send(request, processes.nodes);
-    for (const { id } of processes.nodes) {
+    const cpuBefore = cpuSecondsOfAll(nodes);
+    for (const { id } of nodes) {
       let found = -1;
       const reader = client.reader({ topic, follow: false, level: 'any', readFrom: id });
       for await (const _ of reader) found++;
-      if (found !== count) throw new Error(`node ${id} has ${found} of ${count} batches`);
+      if (found !== load.count) throw new Error(`node ${id} has ${found} of ${load.count} batches`);
     }
+    const gigabytes = (nodes.length * load.count * load.batchBytes) / 1e9;
+    const read_cpu_s_per_GB = (cpuSecondsOfAll(nodes) - cpuBefore) / gigabytes;
     await client.admin.deleteTopic(topic);
-    return figures;
+    return { ...figures, read_cpu_s_per_GB };
   });
 }
 
@@ -99,25 +114,37 @@ export const produceBench: Bench = {
     await using ours = await openOwnClient(context, local, workerFlags);
     await using bare = await BarePipeline.start(directory);
     const onReady = () => warmMemory(directory, 3 * roundBytes * scale);
-    const load = { partitions: 1, batchBytes: MiB, flush: 'os' } as const;
+    // With a network, node 1 always leads, as one process does in the bare pipeline.
+    const load = { network: 'local', partitions: 1, batchBytes: MiB, flush: 'os' } as const;
     const contenders = {
-      batch_1KB: () => ours.take(roundBytes, load, { onReady }),
-      batch_1KB_bare: () => bare.run(roundOf(context, 'os')),
+      async batch_1KB() {
+        let MB_per_s = Number.NaN;
+        const onWritten = (written: WriteResult) => (MB_per_s = steadyRate(written) * 1024e-6);
+        await ours.take(roundBytes, load, { onReady, onWritten });
+        return { MB_per_s };
+      },
+      batch_1KB_bare: () => bare.run(bulkRound(context, 'os')),
     };
-    await run.warmUp(1, { bare: () => bare.run(roundOf(context, 'os', warmUpBatchBytes)) });
-    await run.warmUp(3, contenders);
-    await run.measure(context.isQuick ? 3 : 11, contenders);
+    await run.warmUp(1, { bare: () => bare.run(bulkRound(context, 'os', warmUpBatchBytes)) });
+    // A round has so few requests that V8 optimizes their code only after several.
+    await run.warmUp(6, { batch_1KB: () => ours.take(roundBytes, load) });
+    await run.warmUp(2, contenders);
+    await run.measure(context.isQuick ? 5 : 11, contenders);
     run.addRatio('batch_1KB', 'vs_bare', 'MB_per_s', 'batch_1KB_bare');
     return bareConditions;
   },
 };
 
-/** The peak memory of a node under full load, while four consumers and a follower are frozen. */
-async function measureStalled(
-  context: BenchContext,
-  local: LocalCluster,
-  ours: OwnClient,
-): Promise<Figures> {
+/** Records per second after the first interval, in which a new producer's batches are still small. */
+function steadyRate({ tally, seconds, timeline: [first, second] }: WriteResult): number {
+  if (first === undefined || second === undefined) return tally.records / seconds;
+  return (tally.records - first.records) / (seconds - intervalMs / 1_000);
+}
+
+/** The peak memory of a new node under full load, while four consumers and a follower are frozen. */
+async function measureStalled(context: BenchContext): Promise<Figures> {
+  await using local = await startHighwater(context);
+  await using ours = await openOwnClient(context, local, workerFlags);
   const { nodes } = local.processes;
   const connection = { protocol: 'grpc', options: local.connectOptions } as const;
   const readers = Array.from({ length: 4 }, () => new LoadGenerator(connection));
@@ -209,7 +236,8 @@ async function measureIdle(context: BenchContext): Promise<Figures> {
   }
   await client.close();
   const windowMs = context.isQuick ? 10_000 : 60_000;
-  await sleep(windowMs / 2);
+  // Until then, the nodes are still saving the new logs' metadata.
+  await sleep(30_000 * context.scale);
   const before = nodes.map(({ pid }) => ({ pid, seconds: cpuSecondsOf(pid) }));
   await sleep(windowMs);
   const used = before.map(({ pid, seconds }) => cpuSecondsOf(pid) - seconds);

@@ -42,7 +42,6 @@ export async function openOwnClient(
   await sampler.open(bulk);
   await take(context.isQuick ? 100e6 : 400e6, { isKeyed: true, partitions: 3, batchBytes: 4_096 });
   return {
-    client,
     take,
     async [Symbol.asyncDispose]() {
       await sampler.close();

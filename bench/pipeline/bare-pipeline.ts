@@ -17,10 +17,8 @@ import type {
   VerifyResponse,
 } from './requests.ts';
 
-export interface PipelineRound {
+export interface PipelineRound extends Omit<SendRequest, 'address' | 'topicId'> {
   readonly flush: 'os' | 'ack';
-  readonly batchBytes: number;
-  readonly count: number;
 }
 
 export class BarePipeline implements AsyncDisposable {
@@ -57,7 +55,8 @@ export class BarePipeline implements AsyncDisposable {
   }
 
   /** Runs one round, and deletes its files. Rejects unless each has every batch. */
-  async run({ flush, batchBytes, count }: PipelineRound): Promise<Figures> {
+  async run({ flush, ...load }: PipelineRound): Promise<Figures> {
+    const { batchBytes, count } = load;
     const round = this.#rounds++;
     const paths = this.#hops.map((_, index) => join(this.#directory, `bare-${round}-${index}`));
     const each = <Response>(call: (path: string) => HopRequest): Promise<Response[]> =>
@@ -66,13 +65,15 @@ export class BarePipeline implements AsyncDisposable {
       );
     await each((path) => ({ kind: 'begin', path, flush }));
     const address = `127.0.0.1:${this.#grpcPort}`;
-    const figures = await this.send({ address, batchBytes, count }, this.#hops);
+    const figures = await this.send({ address, ...load }, this.#hops);
+    const cpuBefore = cpuSecondsOfAll(this.#hops);
     const found = await each<VerifyResponse>((path) => ({ kind: 'verify', path }));
+    const readSeconds = cpuSecondsOfAll(this.#hops) - cpuBefore;
     await Promise.all(paths.map((path) => rm(path)));
     for (const file of found)
       if (file.batches !== count || file.bytes !== count * batchBytes || file.damaged > 0)
         throw new Error(`a file has ${file.batches} of ${count} batches, ${file.damaged} damaged`);
-    return figures;
+    return { ...figures, read_cpu_s_per_GB: readSeconds / ((3 * count * batchBytes) / 1e9) };
   }
 
   /** Times the pipeline's producer against any three servers, and measures their CPU. */

@@ -7,7 +7,7 @@ import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { openStream } from './bare-transport.ts';
 import { BatchPool } from './batches.ts';
-import { inFlightBytes, type SendRequest, type SendResponse } from './requests.ts';
+import type { SendRequest, SendResponse } from './requests.ts';
 
 interface Events {
   onAcknowledged(batches: number): void;
@@ -61,14 +61,14 @@ function highwaterSink(address: string, topicId: TopicId, events: Events): Sink 
   };
 }
 
-async function send({ address, topicId, batchBytes, count }: SendRequest): Promise<SendResponse> {
+async function send(request: SendRequest): Promise<SendResponse> {
+  const { address, topicId, batchBytes, count, window } = request;
   const pool = BatchPool.of(batchBytes);
-  const capacity = Math.max(1, Math.floor(inFlightBytes / batchBytes));
   const startedAt = performance.now();
   await new Promise<void>((resolve, reject) => {
     let [sent, acknowledged, isFull] = [0, 0, false];
     const push = (): void => {
-      while (!isFull && sent < count && sent - acknowledged < capacity)
+      while (!isFull && sent < count && sent - acknowledged < window)
         isFull = !sink.write(pool.at(sent++));
     };
     const events: Events = {

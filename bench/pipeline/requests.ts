@@ -41,11 +41,10 @@ export interface SendRequest {
   readonly topicId?: TopicId;
   readonly batchBytes: number;
   readonly count: number;
+  /** The most batches that may be unacknowledged. */
+  readonly window: number;
 }
 
 export interface SendResponse {
   readonly seconds: number;
 }
-
-/** The most that the bare producer has in flight. */
-export const inFlightBytes = 64 * 1024 * 1024;
