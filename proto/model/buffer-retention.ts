@@ -121,3 +121,20 @@ export class RetentionDebt {
     this.#excessBytes = Math.max(0, this.#excessBytes + retained - maxRetentionRatio * usedBytes);
   }
 }
+
+/** A closed port still takes the memory that is transferred to it, and drops it. */
+let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined;
+
+/**
+ * Frees a large buffer that nothing else refers to, which leaves all views of its memory empty. As
+ * garbage it would bring on minor collections, and live batches that survive two need a full one.
+ */
+export function freeBuffer({ buffer, length }: Buffer): void {
+  // A smaller one may be part of Node's pool.
+  if (length < Buffer.poolSize / 2) return;
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1;
+    closedPort.close();
+  }
+  closedPort.postMessage(undefined, [buffer as ArrayBuffer]);
+}

@@ -56,6 +56,8 @@ const noRecords = Buffer.alloc(0);
 export function inspectBatch(job: InspectionJob, maxBytes?: number): Inspection {
   const span = validateRecords(job.bytes, job.header, maxBytes);
   if ('kind' in span) return span;
+  const found = job.find && findRecord(new RecordCursor(job.header, span), job.find);
+  if (!job.keepsRecords) findCodec(job.header.compression)?.discard?.(span.bytes);
   return {
     kind: 'valid',
     maxTimestamp: span.maxTimestamp,
@@ -63,7 +65,7 @@ export function inspectBatch(job: InspectionJob, maxBytes?: number): Inspection 
     hasKeylessRecord: span.hasKeylessRecord,
     maxDueMs: span.maxDueMs,
     uncompressedBytes: span.to - span.from,
-    found: job.find && findRecord(new RecordCursor(job.header, span), job.find),
+    found,
     records: job.keepsRecords ? span.bytes.subarray(span.from, span.to) : noRecords,
   };
 }

@@ -10,6 +10,8 @@ export interface CompressionCodec {
    * caller reports as CORRUPT_BATCH.
    */
   decompress(bytes: Buffer, maxBytes: number): Buffer | BatchError;
+  /** Frees a result of `decompress` at once. Absent if only the garbage collector can. */
+  discard?(output: Buffer): void;
 }
 
 /** The error for a decompression bomb. */

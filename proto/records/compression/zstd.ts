@@ -2,11 +2,12 @@
 
 import * as zlib from 'node:zlib';
 import type * as ZstdWasm from '@bokuweb/zstd-wasm';
+import { freeBuffer } from '../../model/buffer-retention.ts';
 import { limits } from '../../model/limits.ts';
 import { type BatchError, batchError } from '../batch-error.ts';
 import { importNative } from '../native-packages.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
-import { catchOutputLimit } from './gzip.ts';
+import { decompressWithZlib } from './gzip.ts';
 
 type Decompress = (
   bytes: Buffer,
@@ -17,7 +18,7 @@ type Decompress = (
 /** What later versions of Node add to their zlib. */
 interface NativeZstd {
   readonly zstdCompressSync?: (bytes: Buffer) => Buffer;
-  readonly zstdDecompressSync?: (bytes: Buffer, options: { maxOutputLength: number }) => Buffer;
+  readonly zstdDecompressSync?: (bytes: Buffer, options: zlib.ZlibOptions) => Buffer;
 }
 
 export async function loadZstd(): Promise<CompressionCodec> {
@@ -29,8 +30,13 @@ function nativeZstd(native: NativeZstd): CompressionCodec | undefined {
   if (zstdCompressSync === undefined || zstdDecompressSync === undefined) return undefined;
   return zstdCodec(
     (bytes) => zstdCompressSync(bytes),
-    (bytes, _frame, maxBytes) =>
-      catchOutputLimit(maxBytes, () => zstdDecompressSync(bytes, { maxOutputLength: maxBytes })),
+    (bytes, frame, maxBytes) =>
+      decompressWithZlib(
+        zstdDecompressSync,
+        bytes,
+        maxBytes,
+        frame.contentBytes ?? frame.bytesBound,
+      ),
   );
 }
 
@@ -69,6 +75,7 @@ function zstdCodec(compress: (bytes: Buffer) => Buffer, decompress: Decompress):
   return {
     id: 4,
     compress,
+    discard: freeBuffer,
     decompress(bytes, maxBytes) {
       const frame = readZstdFrame(bytes);
       if ('kind' in frame) return frame;

@@ -110,6 +110,13 @@ describe('compression', () => {
     expect(decompress(compressionId(name), Buffer.from(hex, 'hex'))).toEqual(Buffer.from(golden));
   });
 
+  it.each(['gzip', 'zstd'] as const)('frees discarded %s output at once', (name) => {
+    const id = compressionId(name);
+    const output = decompress(id, compressed(name, Buffer.alloc(MiB))) as Buffer;
+    findCodec(id)?.discard?.(output);
+    expect(output.buffer.byteLength).toBe(0);
+  });
+
   it('is skipped when it does not shrink the records', () => {
     const builder = new BatchBuilder({ maxBytes: 1000 });
     builder.append(1, null, Buffer.from('7f3a', 'hex'));

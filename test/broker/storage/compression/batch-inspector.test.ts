@@ -1,9 +1,14 @@
+import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { BatchInspector } from '../../../../broker/storage/compression/batch-inspector.ts';
-import type { InspectionJob } from '../../../../broker/storage/compression/inspection.ts';
+import {
+  type InspectionJob,
+  inspectBatch,
+} from '../../../../broker/storage/compression/inspection.ts';
 import { InspectionThreads } from '../../../../broker/storage/compression/node/inspection-threads.ts';
-import { unsequenced } from '../../../../proto/records/batch-builder.ts';
+import { offset } from '../../../../proto/model/offset.ts';
+import { BatchBuilder, unsequenced } from '../../../../proto/records/batch-builder.ts';
 import { type BatchHeader, readBatchHeader } from '../../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../../proto/records/batch-layout.ts';
 import { findCodec, loadCompression } from '../../../../proto/records/compression/codecs.ts';
@@ -43,6 +48,33 @@ describe('BatchInspector', () => {
       ).toBe(true);
     },
   );
+
+  it.each(['gzip', 'zstd'] as const)(
+    'leaves no garbage of the %s records that it only checks',
+    async (name) => {
+      await loadCompression(name);
+      const records = Buffer.concat([randomBytes(100_000), Buffer.alloc(300_000)]);
+      const builder = new BatchBuilder({ maxBytes: 1e6 });
+      builder.append(5, null, records, []);
+      const bytes = builder.seal({ ...unsequenced, codec: findCodec(compressionId(name)) });
+      const job = { bytes, header: readBatchHeader(bytes, 0) as BatchHeader };
+      const find = { offset: offset(0), timestamp: 0 };
+      const before = process.memoryUsage().arrayBuffers;
+      for (let round = 0; round < 20; round++)
+        expect(inspectBatch({ ...job, find })).toMatchObject({ found: { timestamp: 5 } });
+      expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(2 * records.length);
+    },
+  );
+
+  it("leaves other buffers intact after checking records that fit Node's buffer pool", () => {
+    const neighbours = [1_000, 3_000, 20_000].map((size) => {
+      const job = { ...jobOf(size), keepsRecords: false };
+      const neighbour = Buffer.from('intact');
+      expect(inspectBatch(job).kind).toBe('valid');
+      return neighbour;
+    });
+    expect(neighbours.map(String)).toEqual(['intact', 'intact', 'intact']);
+  });
 
   it('rejects a decompression bomb', async () => {
     const member = gzipSync(Buffer.alloc(2 ** 20));
