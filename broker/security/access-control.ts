@@ -89,7 +89,10 @@ export class AccessControl {
     const last = this.#logins.get(connection);
     if (last?.identity === identity && last.principal.onBehalfOf === onBehalfOf)
       return last.principal;
-    const principal = { ...identity, host: last?.principal.host ?? hostOf(connection), onBehalfOf };
+    const host = last?.principal.host ?? hostOf(connection);
+    // With a spread, Node 20 would give each principal its own hidden class, and slow down every request.
+    const { name, roles, isSuperUser, source } = identity;
+    const principal = { name, roles, isSuperUser, source, host, onBehalfOf };
     const mechanism = mechanismOf(credentials);
     if (mechanism !== undefined && identity.name !== last?.identity.name)
       this.audit.login(principal, mechanism);

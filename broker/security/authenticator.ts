@@ -10,9 +10,9 @@ export interface Identity {
   /** Rights from the tokens file, in addition to those from ACLs. */
   readonly roles: readonly Role[];
   /** Bypasses all ACLs. It depends on the credentials, so having the same name is not enough. */
-  readonly isSuperUser?: boolean;
+  readonly isSuperUser?: boolean | undefined;
   /** Where the identity is defined. Absent if the cluster knows it only by its ACLs, as with OIDC. */
-  readonly source?: 'super-user' | 'users' | 'tokens-file';
+  readonly source?: 'super-user' | 'users' | 'tokens-file' | undefined;
 }
 
 /** An authenticated client. */

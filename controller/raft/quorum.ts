@@ -214,11 +214,11 @@ export class Quorum {
   #enqueue(body: InputBody, done?: () => void): void {
     if (this.#isStopped) return;
     const input = {
-      ...body,
       now: this.#options.clock.now(),
       random: this.#randomFraction(),
       slack: this.#options.slack?.(),
       roundTripMs: this.#options.roundTripMs?.(),
+      ...body,
     };
     this.#queue.push({ input, done });
     if (this.#isRunning) return;

@@ -274,7 +274,7 @@ class Requests implements LinkRequests, LinkStreamHandlers {
       send();
     };
     const reply: Envelope = { kind: envelopeKind.reply, method: 0, callId, timeoutMs: 0 };
-    const call: LinkCall = { ...message, peer: this.#knownPeer(), timeoutMs };
+    const call: LinkCall = { peer: this.#knownPeer(), timeoutMs, ...message };
     // The promise turns a synchronous throw into an error response too.
     new Promise<OutgoingLinkMessage>((resolve) => resolve(handler(call))).then(
       (response) =>

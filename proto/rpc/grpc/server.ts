@@ -308,7 +308,7 @@ export class GrpcServer implements RpcServer {
           openLane: this.#openLane,
           slot,
         };
-        attachSocket(socket, (accepted) => protocol.accept({ ...accepted, listener }, resources));
+        attachSocket(socket, (accepted) => protocol.accept({ listener, ...accepted }, resources));
       },
     });
   }
