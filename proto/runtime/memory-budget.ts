@@ -63,8 +63,8 @@ export class MemoryBudget {
   };
 
   #record(account: Account, delta: number): void {
-    if (this.#connections.size + this.#principals.size >= this.#sweepAtSize) this.#sweep();
-    const usage = this.#connections.get(account.connection) ?? this.#addConnection(account);
+    const usage = account.usage?.isSwept === false ? account.usage : this.#findUsage(account);
+    account.usage = usage;
     const { name } = account.owner;
     if (usage.used === 0) usage.since = ++this.#activations;
     else this.#count(usage, -1);
@@ -87,8 +87,12 @@ export class MemoryBudget {
     if (principal.connections === 0) this.#activePrincipals--;
   }
 
-  #addConnection({ connection, owner }: Account): ConnectionUsage {
-    const usage = { principal: this.#principalNamed(owner.name), used: 0, since: 0, evictable: [] };
+  #findUsage({ connection, owner }: Account): ConnectionUsage {
+    const known = this.#connections.get(connection);
+    if (known !== undefined) return known;
+    if (this.#connections.size + this.#principals.size >= this.#sweepAtSize) this.#sweep();
+    const principal = this.#principalNamed(owner.name);
+    const usage = { principal, used: 0, since: 0, evictable: [], isSwept: false };
     this.#connections.set(connection, usage);
     return usage;
   }
@@ -103,7 +107,10 @@ export class MemoryBudget {
 
   /** Forgets the connections and principals that use nothing. */
   #sweep(): void {
-    for (const [id, { used }] of this.#connections) if (used === 0) this.#connections.delete(id);
+    for (const [id, usage] of this.#connections) {
+      usage.isSwept = usage.used === 0;
+      if (usage.isSwept) this.#connections.delete(id);
+    }
     for (const [name, { connections }] of this.#principals)
       if (connections === 0) this.#principals.delete(name);
     this.#sweepAtSize = 2 * (this.#connections.size + this.#principals.size) + minSweepSize;
@@ -164,6 +171,8 @@ interface ConnectionUsage {
   since: number;
   /** Calls with non-zero usage, oldest first. Only tracked when the budget evicts. */
   readonly evictable: Account[];
+  /** Tells the accounts that still refer to this entry to look for a new one. */
+  isSwept: boolean;
 }
 
 /** Positive if `a` is evicted before `b`. On a tie, the newest connection loses. */
@@ -187,6 +196,8 @@ interface Ledger {
 
 class Account implements BudgetAccount {
   readonly owner: Owner;
+  /** Spares the budget a lookup for each change. */
+  usage: ConnectionUsage | undefined;
   readonly #ledger: Ledger;
   readonly #onEvict: (() => void) | undefined;
   #connection: string | (() => string);

@@ -38,6 +38,23 @@ describe('MemoryBudget', () => {
     expect([call.fairShare, call.connectionUsed, budget.used]).toEqual([1, 3, 3]);
   });
 
+  it('counts and evicts a call that was idle while thousands of connections came and went', () => {
+    const budget = new MemoryBudget(10, () => undefined);
+    let isEvicted = false;
+    const call = budget.open('a', undefined, () => (isEvicted = true));
+    for (const account of [
+      call,
+      ...Array.from({ length: 5_000 }, (_, at) => budget.open(`b${at}`)),
+    ]) {
+      account.charge(1);
+      account.release(1);
+    }
+    call.charge(3);
+    expect(call.connectionUsed).toBe(3);
+    call.charge(8);
+    expect([isEvicted, budget.used]).toEqual([true, 0]);
+  });
+
   it('resolves a lazy connection ID once, on first use', () => {
     let lookups = 0;
     const call = new MemoryBudget().open(() => `a${lookups++}`);
