@@ -39,7 +39,7 @@ export interface LogLimits {
   readonly maxUnstoredBytes: number;
   /** The size of the cache of recently appended batches. */
   readonly tailCacheBytes: number;
-  /** The total size of the free read buffers that are kept for reuse. */
+  /** The total size of the free read buffers that are kept for reuse. One response can take over half. */
   readonly maxPooledReadBytes: number;
   /** The bytes that may be read from the page cache on the event loop in one tick. */
   readonly maxInlineReadBytes: number;
@@ -85,7 +85,7 @@ export const defaultLogLimits: LogLimits = {
   maxUnstoredBytesPerLog: 32 * MiB,
   maxUnstoredBytes: 128 * MiB,
   tailCacheBytes: 64 * MiB,
-  maxPooledReadBytes: 8 * MiB,
+  maxPooledReadBytes: 16 * MiB,
   maxInlineReadBytes: 8 * MiB,
   maxIdleHandles: 256,
   maxOpenFiles: 4_096,

@@ -60,7 +60,7 @@ export class DelayedFetch {
   readonly #minBytes: number;
   readonly #softBytes: number;
   readonly #hardBytes: number;
-  readonly #results = new Map<PartitionReader, PartitionData & { batches: Buffer[] }>();
+  readonly #results = new Map<PartitionReader, PartitionData>();
   /** Readers that ran out of data, with their visible end at that moment, or none during a download. */
   readonly #drained = new Map<PartitionReader, { isBehind: boolean; end: Offset | undefined }>();
   readonly #diskReads: { readonly reader: PartitionReader; readonly done: Promise<unknown> }[] = [];
@@ -72,6 +72,7 @@ export class DelayedFetch {
   /** Set when a batch did not fit. Nothing more is read, so that no further read is wasted. */
   #hasOverflowed = false;
   #hasDownloads = false;
+  #isListening = false;
   #wake: (() => void) | undefined;
 
   constructor(
@@ -96,13 +97,7 @@ export class DelayedFetch {
 
   /** Resolves to one result per requested partition, in request order. */
   async run(clock: Clock): Promise<PartitionData[]> {
-    const { signal } = this.#context;
     const startMs = clock.now();
-    const close = (): void => {
-      this.#scheduler.close();
-      this.#wake?.();
-    };
-    listenForAbort(signal, close);
     try {
       await this.#readAvailable();
       while (!this.#canComplete && clock.now() < startMs + this.#maxWaitMs) {
@@ -116,10 +111,22 @@ export class DelayedFetch {
         entry instanceof PartitionReader ? this.#finalResult(entry) : entry,
       );
     } finally {
-      signal.removeEventListener('abort', close);
-      close();
+      if (this.#isListening) this.#context.signal.removeEventListener('abort', this.#close);
+      this.#close();
       this.#account.close();
     }
+  }
+
+  readonly #close = (): void => {
+    this.#scheduler.close();
+    this.#wake?.();
+  };
+
+  /** Lets an abort end the wait that follows. A fetch that finds its records at once is spared the listener. */
+  #beforeWait(): void {
+    this.#context.signal.throwIfAborted();
+    if (!this.#isListening) listenForAbort(this.#context.signal, this.#close);
+    this.#isListening = true;
   }
 
   #add(entries: readonly FetchEntry[]): void {
@@ -147,9 +154,10 @@ export class DelayedFetch {
     );
   }
 
-  /** Like `waitUntil`, but relies on the abort listener of `run` instead of adding one for each wait. */
+  /** Like `waitUntil`, but adds no abort listener for each wait. */
   async #waitForChange(clock: Clock, deadlineMs: number): Promise<void> {
     const { signal } = this.#context;
+    this.#beforeWait();
     let isDue = false;
     const timer = clock.after(Math.max(0, deadlineMs - clock.now()), () => {
       isDue = true;
@@ -172,8 +180,10 @@ export class DelayedFetch {
     for (let readers = this.#readers; readers.length > 0; ) {
       await this.#pass(readers);
       // A reader that awaits a leadership proof has not had its chance to read yet.
-      if (this.#proofs.length > 0) await Promise.all(this.#proofs.splice(0));
-      else if (this.#canComplete) return;
+      if (this.#proofs.length > 0) {
+        this.#beforeWait();
+        await Promise.all(this.#proofs.splice(0));
+      } else if (this.#canComplete) return;
       readers = readers.filter(
         (reader) => this.#remainingBytes(reader) > 0 && !this.#drained.has(reader),
       );
@@ -206,6 +216,7 @@ export class DelayedFetch {
   async #finishDiskReads(): Promise<void> {
     while (this.#diskReads.length > 0) {
       const reads = this.#diskReads.splice(0);
+      this.#beforeWait();
       await Promise.all(reads.map(({ done }) => done));
       this.#context.signal.throwIfAborted();
       this.#reservedBytes = 0;
@@ -283,9 +294,12 @@ export class DelayedFetch {
 
   #addResult(reader: PartitionReader, data: PartitionData, buffers: readonly Buffer[]): void {
     const previous = this.#results.get(reader);
-    const batches = previous?.batches ?? [];
-    batches.push(...buffers);
     this.#bytes += data.batchBytes;
+    if (previous === undefined && buffers === data.batches) {
+      this.#results.set(reader, data);
+      return;
+    }
+    const batches = previous?.batches.concat(buffers) ?? buffers;
     const batchBytes = data.batchBytes + (previous?.batchBytes ?? 0);
     const aborted = mergeAborts(previous?.aborted, data.aborted);
     this.#results.set(reader, { ...data, batches, batchBytes, aborted });

@@ -7,6 +7,7 @@ import { checkLeaderEpoch } from '../hosted-partitions.ts';
 import {
   bareResultBytes,
   type ClientStream,
+  itemsPerStep,
   type RequestContext,
   type StreamSession,
   serveItems,
@@ -83,14 +84,19 @@ export class FetchApi {
     };
     const idle =
       set !== undefined && size > reads.length
-        ? { ...set, openDue: () => serveItems(context, set.takeDue(), open) }
+        ? { openDue: () => serveItems(context, set.takeDue(), open), ...set }
         : undefined;
     const results = await admission.statePools.whileWaiting(principal, size, async () => {
-      const entries = await serveItems(context, reads, open);
+      const entries =
+        reads.length <= itemsPerStep ? reads.map(open) : await serveItems(context, reads, open);
       if (isWithinQuota)
-        return new DelayedFetch(entries, fetchLimits, context, admission.unsentReads, idle).run(
-          clock,
-        );
+        return await new DelayedFetch(
+          entries,
+          fetchLimits,
+          context,
+          admission.unsentReads,
+          idle,
+        ).run(clock);
       return entries.map((entry) =>
         entry instanceof PartitionReader ? entry.emptyResult(false) : entry,
       );

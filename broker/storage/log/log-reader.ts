@@ -417,7 +417,8 @@ function selectBatches(chunk: Buffer, end: number, search: BatchSearch): Selecti
     epoch = header.leaderEpoch;
   }
   if (from === undefined) return { kind: 'none' };
-  const next = { ...start, offset: nextOffset, position: start.position + at };
+  const { segmentBase } = start;
+  const next = { offset: nextOffset, segmentBase, position: start.position + at };
   search.onEnd(next);
   const batches = chunk.subarray(from, at);
   return findCorruption(chunk, selected, search) ?? { kind: 'batches', batches, end: next };
