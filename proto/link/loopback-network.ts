@@ -43,12 +43,13 @@ class LoopbackWire implements Wire {
     this.#handlers = handlers;
   }
 
-  write(parts: readonly Uint8Array[], written: () => void): void {
+  write(parts: readonly Uint8Array[], written: () => void): boolean {
     const bytes = Buffer.concat(parts);
     this.#clock.soon(() => {
       this.#other?.deliver(bytes);
       if (this.#handlers !== undefined) written();
     });
+    return false;
   }
 
   end(): void {

@@ -7,6 +7,7 @@
  * - The link fails if the total backlog exceeds the link buffer limit.
  * - Payload parts of 1 KiB or more are never copied. Adjacent smaller parts are coalesced.
  */
+import { totalLength } from '../model/buffer-retention.ts';
 import { limits } from '../model/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { oncePerTick, outputStages } from '../runtime/tick.ts';
@@ -114,16 +115,20 @@ export class Outbox {
       const batch = this.#takeBatch(sent);
       // An `onDrain` handler may have ended the link.
       if (batch.length === 0 || this.#isStopped) return;
-      let bytes = 0;
-      for (const part of batch) bytes += part.length;
+      const bytes = totalLength(batch);
       this.#unsentBytes += bytes;
       this.#writtenAtMs = this.#clock.now();
-      this.#wire.write(batch, () => {
-        this.#unsentBytes -= bytes;
-        for (const callback of sent) callback();
+      const isWritten = this.#wire.write(batch, () => {
+        this.#onWritten(bytes, sent);
         this.#flush();
       });
+      if (isWritten) this.#onWritten(bytes, sent);
     }
+  }
+
+  #onWritten(bytes: number, sent: readonly (() => void)[]): void {
+    this.#unsentBytes -= bytes;
+    for (const callback of sent) callback();
   }
 
   /** Takes frames until the target size is reached, and collects their callbacks in `sent`. */

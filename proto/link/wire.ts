@@ -31,8 +31,8 @@ export interface WireHandlers {
 export interface Wire {
   /** The remote address, for logging only. */
   readonly remote: string;
-  /** Writes the parts together, and calls `written` once the OS has accepted them all. */
-  write(parts: readonly Uint8Array[], written: () => void): void;
+  /** Writes the parts together. Returns true if the OS took them all, and else calls `written` when it has. */
+  write(parts: readonly Uint8Array[], written: () => void): boolean;
   /** Reports a completed handshake. Without one, the listener soon closes an inbound wire. */
   onIdentified?(peer: string): void;
   /** Flushes pending writes, then closes. */

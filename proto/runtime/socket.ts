@@ -11,8 +11,11 @@ export interface ByteSocket {
   readonly listener?: string | undefined;
   /** The subject of the peer's verified certificate, if any. */
   readonly certificateSubject: string | undefined;
-  /** Sends the chunks uncopied. Calls `onWritten` later, unless the connection closes first. */
-  write(chunks: readonly Uint8Array[], onWritten: () => void): void;
+  /**
+   * Sends the chunks uncopied. Returns true if they have been written already. Otherwise it calls
+   * `onWritten` later, unless the connection closes first.
+   */
+  write(chunks: readonly Uint8Array[], onWritten: () => void): boolean;
   /** Stops or resumes reading. While it is stopped, TCP's flow control blocks the peer. */
   setPaused(isPaused: boolean): void;
   /** Closes the connection. Writes that have not completed may be lost. */

@@ -15,6 +15,8 @@ interface InFlightRequest {
   readonly frameBytes: number;
   readonly heldBytes: number;
   response: Uint8Array[] | undefined;
+  /** What has been charged for a response that could not be sent at once. */
+  waitingBytes: number;
   /** Pooled buffers that the response refers to. */
   borrowed: readonly Releasable[] | undefined;
 }
@@ -28,6 +30,7 @@ interface QueueEvents {
 /** The approximate memory of a queued write, which dominates when responses are small. */
 const writeOverheadBytes = 1024;
 const resolved = Promise.resolve();
+const noBuffers: readonly Releasable[] = [];
 
 export class ResponseQueue {
   /** Undefined once the client has gone. */
@@ -78,6 +81,7 @@ export class ResponseQueue {
       // The log accounts for the bytes of a produce request.
       heldBytes: decodedBytes + (isPipelined ? 0 : frameBytes),
       response: undefined,
+      waitingBytes: 0,
       borrowed: undefined,
     };
     this.#inFlight.push(request);
@@ -85,10 +89,11 @@ export class ResponseQueue {
     this.#memory.requests.charge(request.heldBytes);
     return (response: Uint8Array[]): void => {
       request.response = response;
-      this.#memory.responses.charge(memoryOf(response));
+      if (this.#inFlight.length <= 1) return this.#send();
+      request.waitingBytes = memoryOf(response);
+      this.#memory.responses.charge(request.waitingBytes);
       // Pipelined requests that complete together, as after a flush, share one write.
-      if (this.#inFlight.length > 1) void resolved.then(this.#send);
-      else this.#send();
+      void resolved.then(this.#send);
     };
   }
 
@@ -113,27 +118,37 @@ export class ResponseQueue {
   readonly #send = (): void => {
     let first = this.#inFlight.at(0);
     if (first?.response === undefined) return;
-    const { borrowed } = first;
+    const { borrowed = noBuffers } = first;
     const chunks: Uint8Array[] = [];
     let bytes = 0;
+    let chargedBytes = 0;
     for (; first?.response !== undefined; first = this.#inFlight.at(0)) {
       this.#inFlight.shift();
       this.#frameBytes -= first.frameBytes;
       this.#memory.requests.release(first.heldBytes);
       bytes += memoryOf(first.response);
+      chargedBytes += first.waitingBytes;
       for (const chunk of first.response) chunks.push(chunk);
     }
-    if (bytes > 0) this.#write(chunks, bytes, borrowed);
-    this.#events.onAnswered(this.#memory.responses.used === bytes);
+    const unwrittenBytes = bytes === 0 || this.#write(chunks, bytes, borrowed) ? 0 : bytes;
+    this.#memory.responses.charge(unwrittenBytes - chargedBytes);
+    this.#events.onAnswered(this.#memory.responses.used === unwrittenBytes);
   };
 
-  #write(chunks: Uint8Array[], bytes: number, borrowed: readonly Releasable[] = []): void {
-    this.#socket?.write(chunks, () => {
-      for (const buffer of borrowed) buffer.release();
+  /** Returns true if the write has completed. Otherwise it releases `bytes` when it does. */
+  #write(chunks: Uint8Array[], bytes: number, borrowed: readonly Releasable[]): boolean {
+    const isWritten = this.#socket?.write(chunks, () => {
+      releaseAll(borrowed);
       this.#memory.responses.release(bytes);
       this.#events.onWritten();
     });
+    if (isWritten) releaseAll(borrowed);
+    return isWritten === true;
   }
+}
+
+function releaseAll(buffers: readonly Releasable[]): void {
+  for (const buffer of buffers) buffer.release();
 }
 
 function memoryOf(response: readonly Uint8Array[]): number {

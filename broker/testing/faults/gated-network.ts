@@ -110,8 +110,8 @@ class GatedWire implements Wire {
     onClose: (reason, detail) => this.#receiveEvent(() => this.#onClose(reason, detail)),
   };
 
-  write(parts: readonly Uint8Array[], written: () => void): void {
-    this.#wire?.write(parts, written);
+  write(parts: readonly Uint8Array[], written: () => void): boolean {
+    return this.#wire?.write(parts, written) ?? false;
   }
 
   onIdentified(peer: string): void {

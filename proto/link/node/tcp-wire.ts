@@ -68,8 +68,8 @@ export class TcpWire implements Wire {
     slotOf(this.#socket)?.claim(peer);
   }
 
-  write(parts: readonly Uint8Array[], written: () => void): void {
-    writeChunks(this.#socket, parts, written);
+  write(parts: readonly Uint8Array[], written: () => void): boolean {
+    return writeChunks(this.#socket, parts, written);
   }
 
   end(): void {

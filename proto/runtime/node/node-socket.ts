@@ -1,9 +1,14 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls, TLSSocket } from 'node:tls';
+import { totalLength } from '../../model/buffer-retention.ts';
 import { type Address, isIpAddress } from '../../model/host-port.ts';
 import type { ByteSocket, SocketHandlers } from '../socket.ts';
 import { formatRemoteAddress, formatSubject } from './tls.ts';
+
+/** Below a socket's high-water mark, which would also cost a turn. */
+const maxQuickBytes = 16_000;
+const noBytes = new Uint8Array();
 
 /** Wraps a connected TCP or TLS socket, and starts reading into the handlers that `open` returns. */
 export function attachSocket<Handlers extends SocketHandlers>(
@@ -31,20 +36,29 @@ export function attachSocket<Handlers extends SocketHandlers>(
   return handlers;
 }
 
-/** Writes the chunks with one system call. Calls `onWritten` unless the write fails. */
+/** Writes the chunks with one system call. The result and `onWritten` are as in `ByteSocket.write`. */
 export function writeChunks(
   socket: Socket,
   chunks: readonly Uint8Array[],
   onWritten: () => void,
-): void {
+): boolean {
+  // The kernel nearly always takes such a write at once, and a callback would cost a turn of its own.
+  const isQuick =
+    totalLength(chunks) <= maxQuickBytes &&
+    socket.writableLength === 0 &&
+    !(socket instanceof TLSSocket);
   const onDone = (error?: Error | null): void => {
     if (!error) onWritten();
   };
   const last = chunks.length - 1;
   if (last > 0) socket.cork();
   for (let index = 0; index <= last; index++)
-    socket.write(chunks[index] as Uint8Array, index === last ? onDone : undefined);
+    socket.write(chunks[index] as Uint8Array, index === last && !isQuick ? onDone : undefined);
   if (last > 0) socket.uncork();
+  if (!isQuick || !socket.writable) return false;
+  if (socket.writableLength === 0) return true;
+  socket.write(noBytes, onDone);
+  return false;
 }
 
 interface DialOptions extends Address {

@@ -57,8 +57,8 @@ export class MemoryEnd implements Wire {
     this.#out.put({ arrive: () => this.#peer?.closedByPeer(reason) });
   }
 
-  write(parts: readonly Uint8Array[], written: () => void): void {
-    if (this.#isClosed) return;
+  write(parts: readonly Uint8Array[], written: () => void): boolean {
+    if (this.#isClosed) return false;
     const bytes = Buffer.concat(parts);
     this.#runOrDefer(() => {
       const { packetBytes } = this.#out;
@@ -77,6 +77,7 @@ export class MemoryEnd implements Wire {
         });
       }
     });
+    return false;
   }
 
   end(): void {

@@ -30,13 +30,14 @@ export class MemorySocket implements ByteSocket {
     return handlers;
   }
 
-  write(chunks: readonly Uint8Array[], onWritten: () => void): void {
+  write(chunks: readonly Uint8Array[], onWritten: () => void): boolean {
     const peer = this.#peer;
     const bytes = copyUnpooled(Buffer.concat(chunks));
     this.#end.send(() => {
       peer.#unread.push({ bytes, onRead: onWritten });
       peer.#deliver();
     }, bytes.length);
+    return false;
   }
 
   setPaused(isPaused: boolean): void {
