@@ -60,7 +60,7 @@ export class DelayedFetch {
   readonly #minBytes: number;
   readonly #softBytes: number;
   readonly #hardBytes: number;
-  readonly #results = new Map<PartitionReader, PartitionData>();
+  readonly #results = new Map<PartitionReader, PartitionData & { batches: Buffer[] }>();
   /** Readers that ran out of data, with their visible end at that moment, or none during a download. */
   readonly #drained = new Map<PartitionReader, { isBehind: boolean; end: Offset | undefined }>();
   readonly #diskReads: { readonly reader: PartitionReader; readonly done: Promise<unknown> }[] = [];
@@ -294,12 +294,9 @@ export class DelayedFetch {
 
   #addResult(reader: PartitionReader, data: PartitionData, buffers: readonly Buffer[]): void {
     const previous = this.#results.get(reader);
+    const batches = previous?.batches ?? [];
+    batches.push(...buffers);
     this.#bytes += data.batchBytes;
-    if (previous === undefined && buffers === data.batches) {
-      this.#results.set(reader, data);
-      return;
-    }
-    const batches = previous?.batches.concat(buffers) ?? buffers;
     const batchBytes = data.batchBytes + (previous?.batchBytes ?? 0);
     const aborted = mergeAborts(previous?.aborted, data.aborted);
     this.#results.set(reader, { ...data, batches, batchBytes, aborted });
