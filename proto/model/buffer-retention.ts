@@ -130,8 +130,8 @@ let closedPort: InstanceType<typeof MessageChannel>['port1'] | undefined;
  * garbage it would bring on minor collections, and live batches that survive two need a full one.
  */
 export function freeBuffer({ buffer, length }: Buffer): void {
-  // A smaller one may be part of Node's pool.
-  if (length < Buffer.poolSize / 2) return;
+  // A smaller one may be part of Node's pool. Some test environments hide the class.
+  if (length < Buffer.poolSize / 2 || typeof MessageChannel === 'undefined') return;
   if (closedPort === undefined) {
     closedPort = new MessageChannel().port1;
     closedPort.close();

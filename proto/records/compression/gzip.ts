@@ -4,10 +4,9 @@ import { freeBuffer } from '../../model/buffer-retention.ts';
 import type { BatchError } from '../batch-error.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
 
-/** Bounds the memory that a wrong estimate of the output can waste. */
-const maxExpectedRatio = 16;
 /** Node's default. */
 const minChunkBytes = 16 * 1024;
+const maxChunkBytes = 1024 * 1024;
 
 export const gzipCodec: CompressionCodec = {
   id: 1,
@@ -25,11 +24,16 @@ export function decompressWithZlib(
   maxBytes: number,
   expectedBytes: number,
 ): Buffer | BatchError {
-  // Node starts another chunk when one is exactly full.
-  const wanted = Math.min(expectedBytes, maxExpectedRatio * bytes.length, maxBytes) + 1;
+  // Node checks the limit only after each chunk, and starts another one when a chunk is exactly full.
+  const wanted = Math.min(expectedBytes, maxChunkBytes, Math.floor(maxBytes / 2)) + 1;
+  const chunkSize = Math.max(wanted, minChunkBytes);
   try {
-    const chunkSize = Math.max(wanted, minChunkBytes);
-    return run(bytes, { chunkSize, maxOutputLength: maxBytes });
+    const output = run(bytes, { chunkSize, maxOutputLength: maxBytes });
+    if (chunkSize === minChunkBytes || 2 * output.length >= chunkSize) return output;
+    // The estimate was too high, and the output would retain its whole chunk.
+    const copy = Buffer.from(output);
+    if (output.length > 0) freeBuffer(Buffer.from(output.buffer, output.byteOffset, chunkSize));
+    return copy;
   } catch (error) {
     if (isNativeError(error) && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
       return tooLarge(maxBytes);

@@ -117,6 +117,14 @@ describe('compression', () => {
     expect(output.buffer.byteLength).toBe(0);
   });
 
+  it('retains no more than the output of a gzip stream that overstates its size', () => {
+    const records = Buffer.alloc(100_000, 'highwater ');
+    const padded = Buffer.concat([gzipSync(records), Buffer.from([0, 255, 255, 255, 255])]);
+    const output = decompress(compressionId('gzip'), padded) as Buffer;
+    expectBytes(output, records);
+    expect(output.buffer.byteLength).toBe(records.length);
+  });
+
   it('is skipped when it does not shrink the records', () => {
     const builder = new BatchBuilder({ maxBytes: 1000 });
     builder.append(1, null, Buffer.from('7f3a', 'hex'));
