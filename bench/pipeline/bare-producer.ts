@@ -10,9 +10,9 @@ import { BatchPool } from './batches.ts';
 import type { SendRequest, SendResponse } from './requests.ts';
 
 interface Events {
-  onAcknowledged(batches: number): void;
-  onDrain(): void;
-  onError(error: Error): void;
+  readonly onAcknowledged: (batches: number) => void;
+  readonly onDrain: () => void;
+  readonly onError: (error: Error) => void;
 }
 
 /** `write` returns false when the stream is full, and `onDrain` follows. */

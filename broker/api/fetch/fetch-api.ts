@@ -90,13 +90,9 @@ export class FetchApi {
       const entries =
         reads.length <= itemsPerStep ? reads.map(open) : await serveItems(context, reads, open);
       if (isWithinQuota)
-        return await new DelayedFetch(
-          entries,
-          fetchLimits,
-          context,
-          admission.unsentReads,
-          idle,
-        ).run(clock);
+        return new DelayedFetch(entries, fetchLimits, context, admission.unsentReads, idle).run(
+          clock,
+        );
       return entries.map((entry) =>
         entry instanceof PartitionReader ? entry.emptyResult(false) : entry,
       );
