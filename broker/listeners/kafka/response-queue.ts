@@ -15,7 +15,7 @@ interface InFlightRequest {
   readonly frameBytes: number;
   readonly heldBytes: number;
   response: Uint8Array[] | undefined;
-  /** What has been charged for a response that could not be sent at once. */
+  /** The memory charged for a response that could not be sent at once. */
   waitingBytes: number;
   /** Pooled buffers that the response refers to. */
   borrowed: readonly Releasable[] | undefined;
