@@ -171,7 +171,7 @@ export const errorTable = {
   ),
   STALE_CONNECTION: transient(
     'ABORTED',
-    'The request may belong to an earlier transaction; repeat it on a new connection.',
+    'A later request may have overtaken this one; repeat it on a new connection.',
   ),
   INVALID_TRANSACTION_STATE: permanent(
     'FAILED_PRECONDITION',

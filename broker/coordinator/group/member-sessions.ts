@@ -39,6 +39,8 @@ interface MemberSession extends Session {
   connection: MemberConnection | undefined;
   /** The highest commit sequence number received from the member. */
   sequence: number;
+  /** When the newest connection on which a Kafka member has committed was accepted. */
+  connectedMs: number;
 }
 
 /** A longer gap between checks means that this process stalled, which must not expire members. */
@@ -109,15 +111,22 @@ export class MemberSessions {
 
   /**
    * Rejects a commit that was delayed on an abandoned connection and overtaken by a later commit.
+   * After STALE_CONNECTION, the listener must close the connection.
    */
-  checkInOrder(group: string, { memberId, sequence }: Commit): void {
-    const session = this.#groups.get(group)?.get(memberId);
-    if (session === undefined || sequence === undefined) return;
+  checkInOrder(group: string, commit: Commit): void {
+    const session = this.#groups.get(group)?.get(commit.memberId);
+    if (session === undefined) return;
+    const { sequence = session.sequence, connectedMs = session.connectedMs } = commit;
+    if (connectedMs < session.connectedMs) {
+      const text = `a member of group "${group}" has since committed on a newer connection; repeat the commit there`;
+      throw new HighwaterError('STALE_CONNECTION', text);
+    }
     if (sequence < session.sequence) {
       const text = `commit ${sequence} arrived after the member's later commit ${session.sequence} and was discarded`;
       throw new HighwaterError('STALE_GENERATION', text);
     }
     session.sequence = sequence;
+    session.connectedMs = connectedMs;
   }
 
   /** Records that a connection closed. Ignored if the member already has a newer one. */
@@ -231,6 +240,7 @@ export class MemberSessions {
         disconnectedMs: undefined,
         connection: undefined,
         sequence: 0,
+        connectedMs: Number.NEGATIVE_INFINITY,
       };
       members.set(memberId, session);
     }

@@ -25,7 +25,6 @@ import type { KafkaPeer, Releasable } from './router.ts';
 import { SaslSession } from './sasl-session.ts';
 
 interface ConnectionOptions extends DispatcherOptions, PortResources, ReaderOptions {
-  readonly serial: number;
   /** `error` is undefined unless the broker dropped the connection because of a problem. */
   onClosed(error: HighwaterError | undefined): void;
 }
@@ -51,7 +50,6 @@ const receiving: State = { kind: 'receiving' };
 
 export class KafkaConnection implements KafkaPeer, SocketHandlers {
   readonly host: string;
-  readonly serial: number;
   readonly openedAtMs: number;
   readonly sasl: SaslSession;
   readonly #abort = new AbortController();
@@ -80,7 +78,6 @@ export class KafkaConnection implements KafkaPeer, SocketHandlers {
     this.#socket = socket;
     this.#options = options;
     this.host = remote.slice(0, remote.lastIndexOf(':'));
-    this.serial = options.serial;
     this.openedAtMs = clock.now();
     this.#progressAtMs = this.openedAtMs;
     const lane = options.openLane(this, () => this.sasl.payer);

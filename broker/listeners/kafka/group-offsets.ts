@@ -65,10 +65,12 @@ export function registerGroupOffsets(router: KafkaRouter, { groups }: BrokerApi)
           memberId: request.memberId,
           instanceId: request.groupInstanceId ?? '',
           generation: request.generationIdOrMemberEpoch,
+          connectedMs: context.peer.openedAtMs,
           offsets,
         }),
       ),
-    fail(error, { topics }) {
+    fail(error, { topics }, { peer }) {
+      if (error.code === 'STALE_CONNECTION') peer.close(error.message);
       const { errorCode } = commitError(error);
       return withErrorCodes(topics, () => errorCode);
     },

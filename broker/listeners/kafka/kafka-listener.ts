@@ -16,7 +16,6 @@ export class KafkaListener implements SocketProtocol {
   readonly #logger: RateLimitedLogger;
   readonly #connections = new Set<KafkaConnection>();
   readonly #largeRequests: LargeRequests;
-  #acceptedCount = 0;
   #onLastClosed: (() => void) | undefined;
 
   constructor(options: DispatcherOptions) {
@@ -30,7 +29,6 @@ export class KafkaListener implements SocketProtocol {
     const { traffic } = this.#options.admission;
     const connection = new KafkaConnection(socket, {
       largeRequests: this.#largeRequests,
-      serial: this.#acceptedCount++,
       onClosed: (error) => {
         this.#connections.delete(connection);
         traffic.kafkaConnections--;

@@ -13,8 +13,6 @@ export interface Releasable {
 export interface KafkaPeer {
   /** The client's IP address. */
   readonly host: string;
-  /** Greater for connections that this broker accepted later. */
-  readonly serial: number;
   /** On the scale of `clock.now()`. */
   readonly openedAtMs: number;
   /** Aborts when the connection closes. */

@@ -150,6 +150,31 @@ describe('Kafka group offsets', () => {
     );
   });
 
+  it('are not moved back by a commit that its retry on a newer connection has overtaken', async () => {
+    const groupId = 'overtaken';
+    const memberId = await joinClassic(groupId);
+    const commitOn = (connection: typeof kafka, committedOffset: number) =>
+      run(
+        connection.send(offsetCommitApi, 8, {
+          groupId,
+          memberId,
+          generationIdOrMemberEpoch: 1,
+          topics: [{ name: 'orders', partitions: [{ committedOffset }] }],
+        }),
+      );
+    const committed = async () => (await fetchFirst(groupId)).topics[0]?.partitions[0];
+    const abandoned = await run(cluster.connectKafka(1));
+    await commitOn(abandoned, 10);
+    const newer = await run(cluster.connectKafka(1));
+    await commitOn(newer, 20);
+    await commitOn(newer, 30);
+    await expect(commitOn(abandoned, 20)).rejects.toThrow(/closed/);
+    expect(await committed()).toMatchObject({ committedOffset: 30 });
+    // The member can still rewind on purpose.
+    await commitOn(newer, 5);
+    expect(await committed()).toMatchObject({ committedOffset: 5 });
+  });
+
   it('can be changed from outside only after the members have left', async () => {
     const groupId = 'busy';
     const deleteOffset = async () =>
