@@ -20,7 +20,7 @@ const floors: Readonly<Record<string, readonly Floor[]>> = {
     ['all_os_512K', 'vs_bare', 'median', '>=', 0.7],
     ['all_ack_512K', 'vs_bare', 'median', '>=', 0.65],
     ['all_os_512K', 'cpu_vs_bare', 'median', '<=', 2],
-    ['all_os_512K', 'read_cpu_vs_bare', 'median', '<=', 4.2],
+    ['all_os_512K', 'read_cpu_vs_bare', 'median', '<=', 3.2],
     ['awaited', 'cpu_vs_bare', 'median', '<=', 1.3],
     ['stalled', 'rss_MB', 'max', '<=', 256],
   ],

@@ -2,19 +2,21 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '../../broker/testing/cluster-view.ts';
 import type { LocalCluster } from '../../broker/tools/bench/local-cluster.ts';
-import type { Figures } from '../../broker/tools/bench/result.ts';
+import type { Figures, Scenario } from '../../broker/tools/bench/result.ts';
+import { workloads } from '../../broker/tools/bench/workloads.ts';
 import { LoadGenerator } from '../../client/cli/load/generator.ts';
 import { intervalMs, type WriteResult } from '../../client/cli/load/write-load.ts';
 import { type Client, connect } from '../../client/index.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { type Bench, type BenchContext, startHighwater } from '../bench.ts';
 import { cpuSecondsOf, cpuSecondsOfAll, rssAnonMegabytes } from '../harness/machine.ts';
-import { openOwnClient } from '../harness/own-client.ts';
+import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
 import { finishWriteback, HeldMemory, leavingNoFiles, warmMemory } from '../harness/page-cache.ts';
 import { workerFlags } from '../harness/worker.ts';
 import { BarePipeline, type PipelineRound } from '../pipeline/bare-pipeline.ts';
 
 const MiB = 1024 * 1024;
+const { recordBytes, windowBytes } = workloads.bulk;
 /** Small batches warm up faster, because V8 optimizes by the number of calls and not of bytes. */
 const warmUpBatchBytes = 16 * 1024;
 /** A round of this size finishes before the warmed pages are reclaimed. */
@@ -60,7 +62,7 @@ export const replicateBench: Bench = {
     run.addRatio('all_os_512K', 'read_cpu_vs_bare', 'read_cpu_s_per_GB', 'all_os_512K_bare');
     return {
       ...bareConditions,
-      Reads: 'the nodes serve each replica; bare only reads and verifies',
+      Reads: 'each replica is read, verified and sent; bare sends over a plain socket',
     };
   },
 };
@@ -117,12 +119,7 @@ export const produceBench: Bench = {
     // With a network, node 1 always leads, as one process does in the bare pipeline.
     const load = { network: 'local', partitions: 1, batchBytes: MiB, flush: 'os' } as const;
     const contenders = {
-      async batch_1KB() {
-        let MB_per_s = Number.NaN;
-        const onWritten = (written: WriteResult) => (MB_per_s = steadyRate(written) * 1024e-6);
-        await ours.take(roundBytes, load, { onReady, onWritten });
-        return { MB_per_s };
-      },
+      batch_1KB: () => steadyRound(ours, { ...load, windowBytes }, onReady),
       batch_1KB_bare: () => bare.run(bulkRound(context, 'os')),
     };
     await run.warmUp(1, { bare: () => bare.run(bulkRound(context, 'os', warmUpBatchBytes)) });
@@ -135,10 +132,30 @@ export const produceBench: Bench = {
   },
 };
 
-/** Records per second after the first interval, in which a new producer's batches are still small. */
-function steadyRate({ tally, seconds, timeline: [first, second] }: WriteResult): number {
-  if (first === undefined || second === undefined) return tally.records / seconds;
-  return (tally.records - first.records) / (seconds - intervalMs / 1_000);
+/** A round's rate without its first and last window, in which batches grow and the pipeline drains. */
+async function steadyRound(
+  ours: OwnClient,
+  load: Partial<Scenario> & Pick<Scenario, 'windowBytes'>,
+  onReady: () => unknown,
+): Promise<Figures> {
+  let MB_per_s = Number.NaN;
+  const onWritten = (written: WriteResult): void => {
+    const { records } = written.tally;
+    const skipped = Math.min(load.windowBytes / recordBytes, records / 4);
+    const seconds = secondsUntil(written, records - skipped) - secondsUntil(written, skipped);
+    MB_per_s = ((records - 2 * skipped) * recordBytes) / 1e6 / seconds;
+  };
+  await ours.take(roundBytes, load, { onReady, onWritten });
+  return { MB_per_s };
+}
+
+/** When this many records had been acknowledged. */
+function secondsUntil({ timeline, seconds }: WriteResult, records: number): number {
+  let remaining = records;
+  const at = timeline.findIndex((interval) => (remaining -= interval.records) <= 0);
+  const start = (at * intervalMs) / 1_000;
+  const end = Math.min(seconds, start + intervalMs / 1_000);
+  return end + ((end - start) * remaining) / (timeline[at]?.records ?? 1);
 }
 
 /** The peak memory of a new node under full load, while four consumers and a follower are frozen. */
@@ -209,11 +226,11 @@ export const partitionsBench: Bench = {
         isKeyed: true,
         windowBytes: 64 * MiB,
       };
-      return await ours.take(roundBytes, load, { onReady: () => held.releaseGradually() });
+      return await steadyRound(ours, load, () => held.releaseGradually());
     };
     const contenders = { partitions_10: round(10), partitions_1000: round(1_000) };
     await run.warmUp(1, contenders);
-    await run.measure(context.isQuick ? 3 : 9, contenders);
+    await run.measure(context.isQuick ? 5 : 9, contenders);
     run.addRatio('partitions_1000', 'vs_10', 'MB_per_s', 'partitions_10');
     return conditions;
   },

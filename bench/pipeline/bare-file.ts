@@ -3,11 +3,13 @@
  * fdatasync covers all completed writes.
  */
 import * as files from 'node:fs';
+import { connect } from 'node:net';
 import { nextBatch } from '../../proto/records/batch-header.ts';
 import type { VerifyResponse } from './requests.ts';
 
 const maxWriteBytes = 8 * 1024 * 1024;
 const maxWriteBuffers = 512;
+const piece = Buffer.allocUnsafeSlow(2 * 1024 * 1024);
 
 export class BareFile {
   readonly #fd: number;
@@ -80,10 +82,10 @@ export class BareFile {
   }
 }
 
-/** Reads a file of batches from its start and compares every checksum. */
-export function verifyFile(path: string): VerifyResponse {
+/** Reads a file of batches from its start, compares every checksum, and sends the batches to a port. */
+export async function serveFile(path: string, port: number): Promise<VerifyResponse> {
   const fd = files.openSync(path, 'r');
-  const piece = Buffer.allocUnsafeSlow(16 * 1024 * 1024);
+  const socket = connect(port, '127.0.0.1');
   let batches = 0;
   let bytes = 0;
   let damaged = 0;
@@ -99,11 +101,13 @@ export function verifyFile(path: string): VerifyResponse {
       step = nextBatch(piece, at, filled);
     }
     bytes += at;
+    await new Promise((resolve) => socket.write(piece.subarray(0, at), resolve));
     piece.copyWithin(0, at, filled);
     filled -= at;
     if (count === 0) break;
   }
   files.closeSync(fd);
+  socket.end();
   if (filled > 0) damaged++;
   return { batches, bytes, damaged };
 }

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net';
 import { serveWorker } from '../../client/cli/load/worker.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
 import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
-import { BareFile, verifyFile } from './bare-file.ts';
+import { BareFile, serveFile } from './bare-file.ts';
 import { dialFrames } from './bare-transport.ts';
 import type { HopRequest } from './requests.ts';
 
@@ -28,7 +28,7 @@ function begin(path: string, flush: 'os' | 'ack'): void {
 }
 
 serveWorker(async (request: HopRequest) => {
-  if (request.kind === 'verify') return verifyFile(request.path);
+  if (request.kind === 'verify') return serveFile(request.path, request.port);
   if (request.kind === 'begin') return begin(request.path, request.flush);
   socket = dialFrames(request.leaderPort ?? 0, take);
   await once(socket, 'connect');

@@ -7,7 +7,7 @@ import { ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
 import { serveWorker } from '../../client/cli/load/worker.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
 import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
-import { BareFile, verifyFile } from './bare-file.ts';
+import { BareFile, serveFile } from './bare-file.ts';
 import { bareMethod, createServer, sendFrame, widenConnections } from './bare-transport.ts';
 import type { ConnectResponse, HopRequest } from './requests.ts';
 
@@ -98,6 +98,6 @@ async function listen(): Promise<ConnectResponse> {
 
 serveWorker((request: HopRequest) => {
   if (request.kind === 'connect') return listen();
-  if (request.kind === 'verify') return verifyFile(request.path);
+  if (request.kind === 'verify') return serveFile(request.path, request.port);
   return begin(request.path, request.flush);
 });

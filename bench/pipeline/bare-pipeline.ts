@@ -2,7 +2,9 @@
  * The bare pipeline, a baseline for replicated writes: a producer, a leader and two followers that
  * make the same network hops and disk writes as Highwater, with no broker logic.
  */
+import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { Figures } from '../../broker/tools/bench/result.ts';
 import type { Worker } from '../../client/cli/load/worker.ts';
@@ -66,8 +68,11 @@ export class BarePipeline implements AsyncDisposable {
     await each((path) => ({ kind: 'begin', path, flush }));
     const address = `127.0.0.1:${this.#grpcPort}`;
     const figures = await this.send({ address, ...load }, this.#hops);
+    await using reader = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+    await once(reader, 'listening');
+    const { port } = reader.address() as AddressInfo;
     const cpuBefore = cpuSecondsOfAll(this.#hops);
-    const found = await each<VerifyResponse>((path) => ({ kind: 'verify', path }));
+    const found = await each<VerifyResponse>((path) => ({ kind: 'verify', path, port }));
     const readSeconds = cpuSecondsOfAll(this.#hops) - cpuBefore;
     await Promise.all(paths.map((path) => rm(path)));
     for (const file of found)

@@ -8,10 +8,11 @@ interface BeginRequest {
   readonly flush: 'os' | 'ack';
 }
 
-/** Reads back a round's file and verifies its checksums. */
+/** Reads back a round's file, verifies its checksums, and sends it to `port`. */
 interface VerifyRequest {
   readonly kind: 'verify';
   readonly path: string;
+  readonly port: number;
 }
 
 /** The valid batches in a file. `damaged` is nonzero if a corrupt or partial batch follows them. */
