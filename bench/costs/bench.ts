@@ -22,10 +22,9 @@ export const costsBench: Bench = {
   async measure(context) {
     const { run, isQuick, scale } = context;
     requireInstalled(driverProgram);
+    const program = baselinePath && programOf(baselinePath);
     await using ours = await startSystem(context);
-    await using baseline = baselinePath
-      ? await startSystem(context, { program: programOf(baselinePath) })
-      : undefined;
+    await using baseline = program ? await startSystem(context, { program }) : undefined;
     for (const row of context.rows) {
       const contenders = {
         [row]: await prepareRound(ours.system, row, scale),

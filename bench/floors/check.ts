@@ -2,8 +2,8 @@
 import { execFileSync } from 'node:child_process';
 import { type BenchResult, type Spread, spreadOf } from '../../broker/tools/bench/result.ts';
 import { median } from '../../client/cli/report/figures.ts';
-import { parseToolOptions } from '../../test/support/tool-options.ts';
-import { baselinePath } from '../harness/baseline.ts';
+import { exitWithUsage, parseToolOptions } from '../../test/support/tool-options.ts';
+import { baselinePath, programOf } from '../harness/baseline.ts';
 
 /** A limit of 0 is not subject to noise, so it must hold in every run. */
 type Floor = readonly [
@@ -78,8 +78,11 @@ function judge(bench: string, runs: readonly BenchResult[], baselineRuns: readon
 }
 
 const { positionals } = parseToolOptions(usage, { allowPositionals: true });
+const unknown = positionals.find((bench) => !(bench in floors));
+if (unknown !== undefined) exitWithUsage(`"${unknown}" has no floors`, usage);
+// The baseline runs only after a miss, which is too late to report a wrong path.
+if (baselinePath) programOf(baselinePath);
 for (const bench of positionals.length > 0 ? positionals : Object.keys(floors)) {
-  if (!(bench in floors)) throw new Error(`"${bench}" has no floors; see --help`);
   const runs = [measure(bench)];
   const baselineRuns: BenchResult[] = [];
   if (judge(bench, runs, []).some(({ holds }) => !holds))

@@ -14,6 +14,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { delimiter, dirname, join } from 'node:path';
+import { exitWithUsage, parseToolOptions } from '../../test/support/tool-options.ts';
 import {
   clientPackages,
   clientPath,
@@ -130,9 +131,13 @@ const clientPeers = [
   { name: `Node ${imageNodeVersion}`, isInstalled: existsSync(imageNode), install: installNode },
   ...(Object.keys(clientPackages) as PeerClient[]).map(npmPeer),
 ];
-const selection = process.argv.slice(2).join(' ');
+const usage = `Installs what the comparisons need into ${peersPath}. BENCH_PEERS names another place.
+
+  npm run peers              everything; needs Go, Maven and Java
+  npm run peers -- clients   only what the comparison of Node clients needs`;
+const selection = parseToolOptions(usage, { allowPositionals: true }).positionals.join(' ');
 if (selection !== '' && selection !== 'clients')
-  throw new Error(`unknown argument "${selection}"; usage: npm run peers [-- clients]`);
+  exitWithUsage(`unknown argument "${selection}"`, usage);
 const peers = selection === 'clients' ? clientPeers : [...kafkaPeers, ...clientPeers];
 mkdirSync(peersPath, { recursive: true });
 for (const { name, isInstalled, install } of peers) {

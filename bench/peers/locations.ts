@@ -5,6 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { UsageError } from '../../client/cli/command.ts';
 
 export const kafkaVersion = '4.4.0';
 /** MirrorMaker 4.4.0 could not be downloaded. */
@@ -46,5 +47,8 @@ export function clientPath(client: PeerClient): string {
 }
 
 export function requireInstalled(path: string): void {
-  if (!existsSync(path)) throw new Error(`${path} is missing; run "npm run peers"`);
+  if (!existsSync(path))
+    throw new UsageError(
+      `${path} is missing; run "npm run peers", or set BENCH_PEERS to where they are installed`,
+    );
 }

@@ -13,8 +13,11 @@ export function parseToolOptions<Config extends ParseArgsConfig>(
   try {
     return parseArgs(config);
   } catch (caught) {
-    const message = caught instanceof Error ? caught.message : String(caught);
-    process.stderr.write(`${message}\n\n${usage}\n`);
-    process.exit(2);
+    return exitWithUsage(caught instanceof Error ? caught.message : String(caught), usage);
   }
+}
+
+export function exitWithUsage(problem: string, usage: string): never {
+  process.stderr.write(`${problem}\n\n${usage}\n`);
+  process.exit(2);
 }
