@@ -108,6 +108,8 @@ export interface LogContext extends BaseContext {
   readonly loads: Semaphore;
   readonly byteCounts: Semaphore;
   readonly indexScans: Semaphore;
+  /** A repair writes through a descriptor of the node's reserve, so only one does at a time. */
+  readonly repairWrites: Semaphore;
 }
 
 export function createBaseContext(options: StorageOptions): BaseContext {
@@ -202,6 +204,7 @@ export async function createLogContext(
     loads: new Semaphore(maxConcurrentLoads),
     byteCounts: new Semaphore(maxConcurrentByteCounts),
     indexScans: new Semaphore(maxConcurrentIndexScans),
+    repairWrites: new Semaphore(1),
   };
 }
 

@@ -227,19 +227,21 @@ export class LogRepair {
 
   /** Changes a file, which may have to be created, and makes it durable. */
   async #changeFile(path: string, write: (file: FileHandle) => Promise<void>): Promise<void> {
-    const { fs, folders, watchdog, onFatal } = this.#context;
+    const { fs, folders, watchdog, onFatal, repairWrites } = this.#context;
     if ((await fs.stat(this.log.folder)) === undefined) await folders.make(this.log.folder);
-    const file = await fs.open(path, 'create');
-    try {
-      await write(file);
-      const flushes = [file.sync(), fs.syncDirectory(this.log.folder), folders.flush()];
-      await watchdog.watch(Promise.all(flushes)).catch((error: unknown) => {
-        onFatal(error); // Rule B5.2.
-        throw error;
-      });
-    } finally {
-      await file.close();
-    }
+    await repairWrites.run(async () => {
+      const file = await fs.open(path, 'create');
+      try {
+        await write(file);
+        const flushes = [file.sync(), fs.syncDirectory(this.log.folder), folders.flush()];
+        await watchdog.watch(Promise.all(flushes)).catch((error: unknown) => {
+          onFatal(error); // Rule B5.2.
+          throw error;
+        });
+      } finally {
+        await file.close();
+      }
+    });
   }
 
   async #findIntact(
