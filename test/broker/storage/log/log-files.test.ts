@@ -344,3 +344,19 @@ describe('loading a log after a crash', () => {
     expect(await world.run(ends)).toEqual(partitions.map(() => 2));
   });
 });
+
+describe('repairs of several logs', () => {
+  it('write through one descriptor at a time', async () => {
+    const world = new LogWorld();
+    await world.start();
+    for (const partition of [0, 1]) await world.appendSingly(await world.create(partition), 1, 100);
+    await world.settle(5_000);
+    const nextSegment = onPath(/0{19}1\.log$/);
+    const opens = world.disk.faults.add(allOf(onOperation('open'), nextSegment), slowBy(0));
+    world.disk.faults.add(allOf(onOperation('sync'), nextSegment), slowBy(1_000));
+    const seals = [0, 1].map((at) => world.directory.repair(world.log(at), (log) => log.seal()));
+    await world.settle(500);
+    expect(opens.hitCount).toBe(1);
+    expect(await world.run(Promise.all(seals))).toEqual([true, true]);
+  });
+});
