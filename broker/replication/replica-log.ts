@@ -253,7 +253,7 @@ export class ReplicaLog implements LogListener {
     return this.#log.producers?.describe();
   }
 
-  /** The producer state below `end`, for a replica whose log starts there. */
+  /** The producer state below `end`, for a log that starts there. Undefined until it has loaded. */
   producersBelow(end: Offset): ProducerSnapshot | undefined {
     return this.#log.producers?.snapshotBelow(end, maxSeededProducers);
   }

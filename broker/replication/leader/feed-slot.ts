@@ -164,11 +164,11 @@ export class FeedSlot implements LogSubscriber {
    * The producer state for an empty follower of a tiered topic. The batches below `from` are still
    * readable, so as the next leader it must recognize their retries although it never copies them.
    */
-  producersBelow(from: Offset): Buffer | undefined {
+  producersBelow(from: Offset): Buffer | 'loading' | undefined {
     const { log } = this.replica;
-    const isNeeded = this.#isFollowerEmpty && log.remote !== undefined && from > 0;
-    const snapshot = isNeeded ? log.producersBelow(from) : undefined;
-    return snapshot && encodeProducers(snapshot);
+    if (!this.#isFollowerEmpty || log.remote === undefined || from === 0) return undefined;
+    const snapshot = log.producersBelow(from);
+    return snapshot === undefined ? 'loading' : encodeProducers(snapshot);
   }
 
   start(from: Offset, epoch: LeaderEpoch, throttledBelow: Offset): void {

@@ -89,17 +89,13 @@ export class FollowerFeed implements SlotFeed {
   respondToOpen(replica: Replica, effect: RespondToOpen): void {
     const slot = this.#byReplica.get(replica);
     if (slot?.stream !== effect.stream || slot.brokerEpoch !== effect.brokerEpoch) return;
-    const { stream, leaderEpoch } = effect;
-    this.#responses.push({
-      slot: slot.number,
-      stream,
-      leaderEpoch,
-      result: encodeOpenResponse(effect.response, slot),
-    });
-    if (effect.response.kind === 'start') {
+    const { stream, leaderEpoch, response } = effect;
+    const result = encodeOpenResponse(response, slot);
+    this.#responses.push({ slot: slot.number, stream, leaderEpoch, result });
+    if (result?.kind === 'start' && response.kind === 'start') {
       const end = replica.additions?.get(this.follower)?.logEnd ?? replica.log.endOffset;
       const throttledBelow = this.#options.isThrottled(replica) ? end : offset(0);
-      slot.start(effect.response.from, effect.leaderEpoch, throttledBelow);
+      slot.start(response.from, leaderEpoch, throttledBelow);
       this.#scheduler.add(slot);
     } else {
       slot.stop();
@@ -388,17 +384,13 @@ function rejectedOpen(slot: number, stream: number, leaderEpoch: LeaderEpoch): W
 
 function encodeOpenResponse(response: OpenResponse, slot: FeedSlot): WireOpenResponse['result'] {
   switch (response.kind) {
-    case 'start':
-      return {
-        kind: 'start',
-        value: {
-          epochStart: response.epochStart,
-          highWatermark: response.watermark,
-          from: response.from,
-          logStart: response.logStart,
-          producers: slot.producersBelow(response.from),
-        },
-      };
+    case 'start': {
+      const { epochStart, watermark: highWatermark, from, logStart } = response;
+      const producers = slot.producersBelow(from);
+      // The first batch would end the follower's only chance to get them, so it has to ask again.
+      if (producers === 'loading') return { kind: 'refused', value: 'NOT_LEADER' };
+      return { kind: 'start', value: { epochStart, highWatermark, from, logStart, producers } };
+    }
     case 'diverged':
       return { kind: 'diverging', value: { epoch: response.epoch, endOffset: response.endOffset } };
     case 'reset':

@@ -25,10 +25,11 @@ async function start(
   replicas = [2, 3],
   config: Record<string, string> = tiered,
   objectsPerPage = 2,
+  bounds: { readonly maxProducerBytes?: number } = {},
 ) {
   const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
     heartbeatMs: 250,
-    bounds: { reserveBytes },
+    bounds: { reserveBytes, ...bounds },
     settings: {
       'retention-check-ms': '300',
       'backup-interval-ms': '2000',
@@ -342,6 +343,33 @@ describe('a replica that lacks the uploaded records', () => {
     await run(admin.reassignPartition(target, [3]));
     await until(() => replica(3)?.isLeader === true);
     expect(await knowsFirstBatch(scenario, 3)).toBe(true);
+  });
+
+  it('learns their producers even if the leader has to load them first', async () => {
+    // With so little memory, a node reads the producers of only one log in a tick.
+    const scenario = await start([2, 3], tiered, 2, { maxProducerBytes: 512 });
+    const { world, cluster, client, admin, run, until } = scenario;
+    const partitions = [0, 1, 2];
+    const assignment = partitions.map(() => [2, 3]);
+    const { topicId } = await run(admin.createTopic({ name: 'wide', assignment, config: tiered }));
+    const onNode = (node: number) => partitions.map((at) => cluster.replica(node, topicId, at));
+    const sendToEach = async (value: string): Promise<void> => {
+      const producer = client.producer();
+      for (const partition of partitions)
+        await run(producer.send({ topic: 'wide', partition, value }));
+    };
+    await sendToEach('uploaded');
+    await until(() => onNode(2).every((replica) => replica?.localStartOffset === 1));
+    cluster.bucket.behavior = ({ kind }) => (kind === 'put' ? forbidden : promptResponse);
+    await sendToEach('local');
+    await world.time.advance(20_000);
+
+    cluster.node(3)?.loseDisk();
+    cluster.node(3)?.start();
+    await until(() => onNode(3).every((replica) => replica?.logEndOffset === 2));
+    const producersOf = (node: number) => onNode(node).map((it) => it?.log.describeProducers());
+    await until(() => producersOf(3).every((producers) => producers !== undefined));
+    expect(producersOf(3).map((producers) => producers?.length)).toEqual([2, 2, 2]);
   });
 
   it('waits for the bucket after an unclean election, then continues at its end', async () => {
