@@ -35,7 +35,14 @@ export const benchCommand: Command = {
       description: "Also measure this Kafka-compatible cluster. Both then get Kafka's protocol.",
     },
     ...kafkaOptions('kafka'),
-    ...clusterOptions,
+    ...clusterOptions.map((option) =>
+      option.name === 'brokers'
+        ? {
+            ...option,
+            description: 'Measure this cluster (default $HIGHWATER_BROKERS, or start one).',
+          }
+        : option,
+    ),
   ],
   examples: [
     'highwater bench --report bench.html',
