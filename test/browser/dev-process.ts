@@ -17,8 +17,9 @@ export async function startCommand(
   directory: string,
   args: readonly string[],
   line: string,
+  program = builtCommand,
 ): Promise<RunningCommand> {
-  const child = spawn(process.execPath, [builtCommand, ...args], {
+  const child = spawn(process.execPath, [program, ...args], {
     cwd: directory,
     env: { ...process.env, TMPDIR: directory },
     stdio: ['ignore', 'pipe', 'inherit'],
@@ -49,8 +50,12 @@ export interface RunningDev extends RunningCommand {
   readonly brokers: readonly string[];
 }
 
-export async function startDev(directory: string, args: readonly string[]): Promise<RunningDev> {
-  const command = await startCommand(directory, ['dev', ...args], 'ready after');
+export async function startDev(
+  directory: string,
+  args: readonly string[],
+  program = builtCommand,
+): Promise<RunningDev> {
+  const command = await startCommand(directory, ['dev', ...args], 'ready after', program);
   const field = (name: string): string =>
     new RegExp(`^${name} +(.*)$`, 'm').exec(command.output)?.[1] ?? '';
   return { ...command, consoleUrl: field('Console'), brokers: field('Brokers').split(' ') };

@@ -2,12 +2,13 @@
  * The chaos workload: one producer and one reader per partition, each with its own client. They
  * record every operation and its outcome in the history.
  */
-import { type Acks, type Client, connect, type Producer } from '../../client/index.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
+import type { Acks, Client, Producer } from '../../client/index.ts';
+import type { Build } from '../support/builds.ts';
 import type { Operation, Outcome } from './history/operation.ts';
 import { application } from './logins.ts';
 
 export interface WorkloadOptions {
+  readonly library: Build['library'];
   readonly brokers: readonly string[];
   readonly topic: string;
   readonly partition: number;
@@ -19,6 +20,10 @@ export interface WorkloadOptions {
 /** The partition's key in the history. */
 export function partitionName(topic: string, partition: number): string {
   return `${topic}/${partition}`;
+}
+
+function signIn({ library, brokers }: WorkloadOptions): Promise<Client> {
+  return library.connect({ brokers, ...application });
 }
 
 export class ChaosProducer {
@@ -39,7 +44,7 @@ export class ChaosProducer {
   }
 
   static async start(options: WorkloadOptions): Promise<ChaosProducer> {
-    return new ChaosProducer(options, await connect({ brokers: options.brokers, ...application }));
+    return new ChaosProducer(options, await signIn(options));
   }
 
   /** Stops sending and waits for in-flight sends to settle. */
@@ -64,7 +69,7 @@ export class ChaosProducer {
       const receipt = await this.#producer.send({ topic, partition, value });
       complete('ok', { offset: Number(receipt.offset), leaderEpoch: receipt.leaderEpoch });
     } catch (caught) {
-      const { outcome } = HighwaterError.from(caught);
+      const { outcome } = this.#options.library.HighwaterError.from(caught);
       if (outcome === 'not-written') return complete('fail');
       this.#indeterminateSends++;
       complete('info');
@@ -87,7 +92,7 @@ export class ChaosReader {
   }
 
   static async start(options: WorkloadOptions): Promise<ChaosReader> {
-    return new ChaosReader(options, await connect({ brokers: options.brokers, ...application }));
+    return new ChaosReader(options, await signIn(options));
   }
 
   async stop(): Promise<void> {
@@ -102,7 +107,7 @@ export class ChaosReader {
       try {
         await this.#follow();
       } catch (caught) {
-        const { code } = HighwaterError.from(caught);
+        const { code } = this.#options.library.HighwaterError.from(caught);
         // The log was truncated under the reader, which `acks=leader` allows. Start over.
         if (code === 'POSITION_LOST' || code === 'OFFSET_OUT_OF_RANGE') this.#restart();
         if (!signal.aborted) await new Promise((resolve) => setTimeout(resolve, 50));

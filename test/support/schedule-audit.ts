@@ -5,10 +5,10 @@ import type { Client } from '../../client/index.ts';
 export const everySecond = { cron: '* * * * * *', topic: 'jobs', value: 'job', ttlMs: 1_000 };
 
 /** Returns the times of the committed occurrences, and throws if one is repeated or missing. */
-export async function auditSchedule(client: Client): Promise<number[]> {
+export async function auditSchedule(client: Client, topic = everySecond.topic): Promise<number[]> {
   const occurrences: number[] = [];
   for await (const record of client.reader({
-    topic: everySecond.topic,
+    topic,
     from: 'earliest',
     follow: false,
   })) {

@@ -18,14 +18,13 @@ export const optionalWorkloads: Readonly<Record<string, StartWorkload>> = {
   tiering: startTieringWorkload,
 };
 
-/** Starts the named workloads, and returns a function that finishes them all. */
+/** Starts the workloads, and returns a function that finishes them all. */
 export async function startWorkloads(
-  names: readonly string[],
+  workloads: Readonly<Record<string, StartWorkload>>,
   context: WorkloadContext,
 ): Promise<() => Promise<WorkloadReport[]>> {
   const finishers: (() => Promise<WorkloadReport>)[] = [];
-  for (const [name, start] of Object.entries(optionalWorkloads)) {
-    if (!names.includes(name)) continue;
+  for (const [name, start] of Object.entries(workloads)) {
     const workload = await start({ ...context, random: context.random.fork(name) });
     finishers.push(async () => {
       const { summary, violations } = await workload

@@ -1,11 +1,9 @@
 /** Processes that compete for a lock. Holders are frozen past their TTL, or killed and replaced. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { fileURLToPath } from 'node:url';
-import { bundleProgram } from '../../support/bundle-program.ts';
 import { prepareContention, readGuardedLog } from '../../support/locks/contender.ts';
 import { checkLockHistory, type LockEvent } from '../../support/locks/lock-history.ts';
-import type { RunningWorkload, WorkloadContext } from './optional-workload.ts';
+import { bundleClient, type RunningWorkload, type WorkloadContext } from './optional-workload.ts';
 
 const contenderCount = 3;
 const pauseMs = 2_000;
@@ -15,15 +13,12 @@ export interface LockWorkload extends RunningWorkload {
   count(kind: LockEvent['kind'] | 'SIGSTOP' | 'SIGKILL'): number;
 }
 
-export async function startLockWorkload({
-  cluster,
-  client,
-  random,
-}: Omit<WorkloadContext, 'log'>): Promise<LockWorkload> {
+export async function startLockWorkload(
+  context: Omit<WorkloadContext, 'log'>,
+): Promise<LockWorkload> {
+  const { cluster, client, random } = context;
   await prepareContention(client, 3);
-  const program = await bundleProgram(
-    fileURLToPath(new URL('./lock-contender.ts', import.meta.url)),
-  );
+  const programFor = await bundleClient(context, 'lock-contender.ts');
   const events: LockEvent[] = [];
   const signals: { readonly kind: 'SIGSTOP' | 'SIGKILL' }[] = [];
   const violations: string[] = [];
@@ -36,7 +31,7 @@ export async function startLockWorkload({
     holder.kill(kind);
     if (kind === 'SIGSTOP') setTimeout(() => holder.kill('SIGCONT'), pauseMs);
   };
-  const startContender = (): void => {
+  const startContender = (program: string): void => {
     const child = fork(program, [...cluster.brokers], { serialization: 'advanced', execArgv: [] });
     children.add(child);
     child.on('message', (event: LockEvent) => {
@@ -46,10 +41,10 @@ export async function startLockWorkload({
     child.once('exit', (code) => {
       children.delete(child);
       if (code !== null) violations.push(`a contender exited with code ${code}`);
-      else if (!isFinishing) startContender();
+      else if (!isFinishing) startContender(program);
     });
   };
-  for (let started = 0; started < contenderCount; started++) startContender();
+  for (let started = 0; started < contenderCount; started++) startContender(programFor(started));
 
   const count: LockWorkload['count'] = (wanted) =>
     [...events, ...signals].filter(({ kind }) => kind === wanted).length;

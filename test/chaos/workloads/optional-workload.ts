@@ -1,5 +1,8 @@
+import { join } from 'node:path';
 import type { Client, ReadRecord } from '../../../client/index.ts';
 import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { type Build, thisBuild } from '../../support/builds.ts';
+import { bundleProgram } from '../../support/bundle-program.ts';
 import type { ProcessCluster } from '../../support/process-cluster.ts';
 import { replicationFactor } from '../faults/fault.ts';
 
@@ -12,6 +15,8 @@ export interface WorkloadContext {
   readonly client: Client;
   readonly random: SeededRandom;
   readonly log: (line: string) => void;
+  /** Some of the clients come from this build. */
+  readonly otherBuild?: Build;
 }
 
 export interface RunningWorkload {
@@ -23,6 +28,20 @@ export interface WorkloadReport {
   /** Counts that show that the workload made progress. */
   readonly summary: string;
   readonly violations: readonly string[];
+}
+
+/**
+ * Bundles a client program of this folder, and returns the bundle to run for each process. With
+ * another build, every second process runs that build's own copy of the program.
+ */
+export async function bundleClient(
+  { otherBuild = thisBuild }: Pick<WorkloadContext, 'otherBuild'>,
+  file: string,
+): Promise<(index: number) => string> {
+  const bundle = ({ root }: Build) => bundleProgram(join(root, 'test/chaos/workloads', file));
+  const ours = await bundle(thisBuild);
+  const theirs = otherBuild === thisBuild ? ours : await bundle(otherBuild);
+  return (index) => (index % 2 === 0 ? ours : theirs);
 }
 
 /** Creates a topic with small segments, so that recovery crosses segment boundaries. */

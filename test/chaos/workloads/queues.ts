@@ -2,12 +2,11 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import type { ReadRecord } from '../../../client/index.ts';
 import { deadLetterHeaderPrefix } from '../../../proto/model/delivery.ts';
-import { bundleProgram } from '../../support/bundle-program.ts';
 import { wasClockAhead } from '../faults/clock-faults.ts';
 import {
+  bundleClient,
   createWorkloadTopic,
   type RunningWorkload,
   readFinalLog,
@@ -42,10 +41,7 @@ export async function startQueueWorkload(context: WorkloadContext): Promise<Runn
     deadLetter,
     config: { 'share.session.timeout.ms': 5_000 },
   });
-  return new QueueWorkload(
-    context,
-    await bundleProgram(fileURLToPath(new URL('./queue-worker.ts', import.meta.url))),
-  );
+  return new QueueWorkload(context, await bundleClient(context, 'queue-worker.ts'));
 }
 
 class QueueWorkload implements RunningWorkload {
@@ -59,9 +55,9 @@ class QueueWorkload implements RunningWorkload {
   #disturbances = 0;
   #disturbedAtMs = performance.now();
 
-  constructor(context: WorkloadContext, program: string) {
+  constructor(context: WorkloadContext, programFor: (index: number) => string) {
     this.#context = context;
-    for (let started = 0; started < workerCount; started++) this.#startWorker(program);
+    for (let started = 0; started < workerCount; started++) this.#startWorker(programFor(started));
     this.#producing = this.#produce();
   }
 

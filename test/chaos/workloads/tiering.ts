@@ -5,6 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
+import { thisBuild } from '../../support/builds.ts';
 import { replicationFactor } from '../faults/fault.ts';
 import { listAssignments, type PartitionAssignment, readAllReplicas } from '../final-checks.ts';
 import { checkHistory, formatAnomaly, inconclusiveReason } from '../history/checker.ts';
@@ -17,6 +18,7 @@ const topic = 'tiered';
 export async function startTieringWorkload({
   cluster,
   client,
+  otherBuild = thisBuild,
 }: WorkloadContext): Promise<RunningWorkload> {
   const config = {
     'remote.storage.enable': true,
@@ -34,6 +36,7 @@ export async function startTieringWorkload({
     acks: 'all',
     intervalMs: 20,
     record,
+    library: otherBuild.library,
   } as const;
   const [producer, reader] = [await ChaosProducer.start(options), await ChaosReader.start(options)];
   return {

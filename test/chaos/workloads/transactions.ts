@@ -4,11 +4,10 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { isInDoubt } from '../../../client/consumer/transform.ts';
 import type { Producer, ReadRecord } from '../../../client/index.ts';
-import { bundleProgram } from '../../support/bundle-program.ts';
 import {
+  bundleClient,
   createWorkloadTopic,
   type RunningWorkload,
   readFinalLog,
@@ -58,10 +57,8 @@ class TransactionWorkload implements RunningWorkload {
   }
 
   async start(): Promise<void> {
-    const program = await bundleProgram(
-      fileURLToPath(new URL('./transaction-copier.ts', import.meta.url)),
-    );
-    for (const id of copierIds) this.#startCopier(program, id);
+    const programFor = await bundleClient(this.#context, 'transaction-copier.ts');
+    for (const [index, id] of copierIds.entries()) this.#startCopier(programFor(index), id);
     const tasks = [
       ...writerIds.map((id) => this.#write(id)),
       this.#follow(input, this.#liveInput),
