@@ -1,13 +1,16 @@
 /** `npm run tools -- [environment…]`: installs the programs of optional tests, by default all. */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { earlierCommits } from './builds.ts';
 import { condaEnvironments, toolsPath } from './conda.ts';
+import { root } from './repository.ts';
 import { runtimeVersions } from './runtimes.ts';
 
 const known = new Map<string, readonly string[]>(Object.entries(condaEnvironments));
 const runtimes = new Map(Object.entries(runtimeVersions));
-const names = [...known.keys(), ...runtimes.keys()];
+const commits = new Map<string, string>(Object.entries(earlierCommits));
+const names = [...known.keys(), ...runtimes.keys(), ...commits.keys()];
 const requested = process.argv.slice(2);
 
 function fail(message: string): never {
@@ -47,10 +50,25 @@ function installFromNpm(prefix: string, name: string, version: string): void {
     fail(`could not install ${name}@${version} from npm`);
 }
 
+function buildCommit(prefix: string, commit: string): void {
+  const succeeds = (command: string, ...args: string[]): boolean =>
+    spawnSync(command, args, { cwd: prefix, stdio: 'inherit' }).status === 0;
+  rmSync(prefix, { recursive: true, force: true });
+  mkdirSync(prefix, { recursive: true });
+  const isCheckedOut =
+    succeeds('git', 'clone', '--quiet', '--no-checkout', root, '.') &&
+    succeeds('git', 'checkout', '--quiet', '--detach', commit);
+  if (!isCheckedOut)
+    fail(`could not check out ${commit}; in a shallow clone, run "git fetch --unshallow"`);
+  if (!succeeds('npm', 'ci', '--no-audit', '--no-fund') || !succeeds('npm', 'run', '-s', 'compile'))
+    fail(`could not build ${commit} in ${prefix}`);
+}
+
 for (const name of requested.length > 0 ? requested : names) {
   const prefix = join(toolsPath, name);
-  const version = runtimes.get(name);
+  const [version, commit] = [runtimes.get(name), commits.get(name)];
   if (version !== undefined) installFromNpm(prefix, name, version);
+  else if (commit !== undefined) buildCommit(prefix, commit);
   else
     installFromConda(
       prefix,

@@ -1,0 +1,47 @@
+import { expect, it, onTestFinished } from 'vitest';
+import { waitForLeader } from '../../broker/testing/cluster-view.ts';
+import { connect } from '../../client/index.ts';
+import { startDev } from '../browser/dev-process.ts';
+import { startArguments } from '../browser/follow-readme.ts';
+import { readFinalLog } from '../chaos/workloads/optional-workload.ts';
+import { clientTls, tlsSettings } from '../endurance/tls.ts';
+import { scratch } from '../proto/runtime/node/scratch.ts';
+import { thisBuild } from '../support/builds.ts';
+import { requirePreviousVersion, startMixedCluster } from './mixed-cluster.ts';
+
+const topic = 'orders';
+
+it('replicates between both versions, and serves both clients, over mutual TLS', async (context) => {
+  const previous = requirePreviousVersion(context);
+  const cluster = await startMixedCluster([previous, thisBuild, previous], () => tlsSettings);
+  onTestFinished(() => cluster.stop());
+  const options = { brokers: cluster.brokers, tls: clientTls };
+  await using client = await connect(options);
+  await using oldClient = await previous.library.connect(options);
+  await client.admin.createTopic({ name: topic, partitions: 3, replicationFactor: 3 });
+  for (const partition of [0, 1, 2]) {
+    for (const writer of [client, oldClient])
+      await writer.producer().send({ topic, partition, value: 'order' });
+    await waitForLeader(client, { topic, partition }, 3);
+  }
+  for (const reader of [client, oldClient])
+    expect(await readFinalLog(reader, topic)).toHaveLength(6);
+});
+
+it('continues with the data that "npm start" of the previous version left', async (context) => {
+  const previous = requirePreviousVersion(context);
+  const { root, dispose } = await scratch();
+  onTestFinished(dispose);
+  for (const [index, build] of [previous, thisBuild].entries()) {
+    const dev = await startDev(root, startArguments(), build.command);
+    try {
+      await using client = await build.library.connect({ brokers: dev.brokers });
+      await client.admin.createTopic({ name: topic, partitions: 1, ifNotExists: true });
+      await client.producer().send({ topic, value: 'order' });
+      expect(await readFinalLog(client, topic)).toHaveLength(index + 1);
+      expect((await fetch(dev.consoleUrl)).status).toBe(200);
+    } finally {
+      expect(await dev.interrupt()).toBe(0);
+    }
+  }
+});
