@@ -31,6 +31,7 @@ export const supportedLevels = Array.from(
 /** The levels whose formats may no longer change, each with the digest of its files. */
 export const frozenLevels: ReadonlyMap<number, string> = new Map([
   [1, '71de7d4556bd3fb551352085b742e8e80bae72a40b4613b157ff70565eef920b'],
+  [2, '38e1ada5ba028c868a075cb1381d1cf599911cc53f751c4047ae1f04e323c460'],
 ]);
 
 export async function digestOfLevel(level: number): Promise<string> {
