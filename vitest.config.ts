@@ -1,6 +1,7 @@
 /** The test suites. A file's folder or suffix decides which one it belongs to: see docs/testing.md. */
 import { defineConfig } from 'vitest/config';
 import type { ProjectConfig } from 'vitest/node';
+import { reportSkippedTests } from './test/release/skip-reporter.ts';
 
 const minute = 60_000;
 
@@ -13,6 +14,7 @@ const folderSuites = {
   compat: 15 * minute,
   image: 15 * minute,
   kubernetes: 25 * minute,
+  upgrade: 25 * minute,
   soak: 75 * minute,
 };
 const slowFiles = 'test/**/*.slow.test.ts';
@@ -36,7 +38,8 @@ function suite(name: string, files: string, options: ProjectConfig = {}) {
     expect: { poll: { timeout: minute / 2, interval: 20 } },
   };
   const tags = [{ name: 'slow', description: 'Left out of `npm test`.', timeout: 5 * minute }];
-  return { test: { name, tags, execArgv, include: [files], ...timeouts, ...options } };
+  const test = { name, tags, execArgv, include: [files], ...timeouts, ...options };
+  return { test, plugins: [reportSkippedTests] };
 }
 
 export default defineConfig({

@@ -18,33 +18,20 @@ jobs:
       fail-fast: false
       matrix:
         include:
-          - name: simulator
-            run: npm run -s sim -- --minutes 45 --seed "$SEED"
-          - name: disasters
-            run: npm run -s sim -- --minutes 15 --seed "$SEED" --of backup
+          - name: nightly
+            run: npm run -s test:nightly
           - name: mutants
             run: npm run -s mutants
           - name: soak-1
             run: npm run -s test:soak -- --shard 1/2
           - name: soak-2
             run: npm run -s test:soak -- --shard 2/2
-          - name: chaos
-            run: npm run -s chaos -- --minutes 10 --seed "$SEED..$((SEED + 2))"
-          - name: fuzz
-            run: |
-              status=0
-              for target in $(npm run -s fuzz -- --list); do
-                npm run -s fuzz -- "$target" --seconds 60 --seed "$SEED" || status=1
-              done
-              exit "$status"
     steps:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      # Each run has new seeds, and a repeated run has the same ones again.
-      - name: Choose the seeds and the image's Node
+      - name: Choose the image's Node
         run: |
-          echo "SEED=$((GITHUB_RUN_NUMBER * 100000))" >> "$GITHUB_ENV"
           sed -n 's/^ARG BASE_IMAGE=node:\([0-9][0-9]*\).*/IMAGE_NODE=\1/p' deploy/Dockerfile >> "$GITHUB_ENV"
       - uses: actions/setup-node@v4
         with:

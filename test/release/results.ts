@@ -7,6 +7,8 @@ export interface StepResult {
   readonly seconds: number;
   /** An earlier attempt on the same commit failed, so the failure is still unexplained. */
   readonly hasFailedBefore?: boolean;
+  /** How many seeds it searched. */
+  readonly seeds?: number;
 }
 
 /** The latest result of each step, by name. */
@@ -19,8 +21,15 @@ interface SuiteSteps {
 
 export interface Summary {
   readonly table: string;
+  readonly seeds: number;
   /** Every step has passed on this very commit. */
   readonly isComplete: boolean;
+}
+
+/** Counts the seeds in the output of a search, which prints `seed N:` or `seeds FROM..TO:` for them. */
+export function countSeeds(output: string): number {
+  const ranges = output.matchAll(/^seeds? (\d+)(?:\.\.(\d+))?:/gm);
+  return total(Array.from(ranges, ([, from, to = from]) => Number(to) - Number(from) + 1));
 }
 
 export function summarize(suites: readonly SuiteSteps[], results: Results, head: string): Summary {
@@ -41,15 +50,25 @@ export function summarize(suites: readonly SuiteSteps[], results: Results, head:
     const commits = [
       ...new Set(found.map(({ commit }) => (commit === head ? commit : `${commit} (earlier)`))),
     ];
-    const minutes = Math.ceil(found.reduce((sum, { seconds }) => sum + seconds, 0) / 60);
+    const times = found.map(({ seconds }) => seconds / 60);
+    const minutes = [total(times), Math.max(0, ...times)].map(Math.ceil).join(' | ');
     return {
       line: `| ${name} | ${problems.join('; ') || 'passed'} | ${commits.join(', ')} | ${minutes} |`,
+      seeds: total(found.map(({ seeds = 0 }) => seeds)),
       isComplete: problems.length === 0 && found.every(({ commit }) => commit === head),
     };
   });
-  const header = ['| Suite | Result | Commit | Minutes |', '| --- | --- | --- | --- |'];
+  const header = [
+    '| Suite | Result | Commit | Minutes | Longest step |',
+    '| --- | --- | --- | --- | --- |',
+  ];
   return {
     table: [...header, ...rows.map(({ line }) => line)].join('\n'),
+    seeds: total(rows.map(({ seeds }) => seeds)),
     isComplete: rows.every(({ isComplete }) => isComplete),
   };
+}
+
+function total(numbers: readonly number[]): number {
+  return numbers.reduce((sum, number) => sum + number, 0);
 }

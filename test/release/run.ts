@@ -1,4 +1,4 @@
-/** Entry point of `npm run test:release`. */
+/** Entry point of `npm run test:release` and `npm run test:nightly`. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import {
@@ -15,29 +15,34 @@ import { delimiter, join } from 'node:path';
 import { resultsPath } from '../support/evidence.ts';
 import { root } from '../support/repository.ts';
 import { parseToolOptions } from '../support/tool-options.ts';
-import { type StepResult, summarize } from './results.ts';
-import { releaseSuites, type Step, type Suite } from './suites.ts';
+import { countSeeds, type StepResult, summarize } from './results.ts';
+import { skippedLine } from './skip-reporter.ts';
+import { nightlySuites, releaseSuites, type Step, type Suite } from './suites.ts';
 
-const usage = `Runs every suite on the current commit, one at a time, and prints a table. On two cores this takes
-most of a day. Run it as root on Debian, with Go and micromamba, so that it can install what it needs.
+const namesOf = (suites: readonly Suite[]): string => suites.map(({ name }) => name).join(', ');
+
+const usage = `Runs suites on the current commit, one at a time, and prints a table. Run it as root on Debian, with
+Go and micromamba, so that it can install what it needs.
 
   npm run test:release                 run whatever has not passed on this commit
   npm run test:release -- soak sweep   only these suites, or the steps whose names start like this
   npm run test:release -- --table      print the table, and run nothing
+  npm run test:nightly                 search new seeds for two hours, and run the endurance hour;
+                                       takes the same arguments, and starts anew once all has passed
 
   --keep-earlier   do not repeat the steps that passed on an earlier commit
   --restart        forget all results, and draw new seeds
 
-Suites: ${releaseSuites(0)
-  .map(({ name }) => name)
-  .join(', ')}
+Release: ${namesOf(releaseSuites())}
+Nightly: ${namesOf(nightlySuites(0))}
 
-Results and logs are kept in test-results/release. Exits with 0 only if every step has passed on
-this commit, at its first attempt and with no test skipped.`;
+Results and logs are kept in test-results/release or test-results/nightly. Exits with 0 only if every step
+has passed on this commit, at its first attempt and with no test skipped.`;
 
 const { values, positionals } = parseToolOptions(usage, {
   allowPositionals: true,
   options: {
+    nightly: { type: 'boolean', default: false },
     table: { type: 'boolean', default: false },
     'keep-earlier': { type: 'boolean', default: false },
     restart: { type: 'boolean', default: false },
@@ -50,15 +55,14 @@ interface State {
   readonly results: Record<string, StepResult>;
 }
 
-const directory = join(resultsPath, 'release');
+const directory = join(resultsPath, values.nightly ? 'nightly' : 'release');
 const statePath = join(directory, 'state.json');
-const reportPath = join(directory, 'report.json');
 const toolsPath = process.env['TEST_TOOLS'] ?? join(resultsPath, 'tools');
 const environment = {
   ...process.env,
   NO_COLOR: '1',
   TEST_TOOLS: toolsPath,
-  TEST_REPORT: reportPath,
+  REPORT_SKIPPED: '1',
   PATH: [process.env['PATH'], join(toolsPath, 'bin')].join(delimiter),
 };
 
@@ -73,10 +77,22 @@ function requireUnchanged(commit: string): void {
 }
 
 function loadState(): State {
-  if (values.restart) rmSync(directory, { recursive: true, force: true });
+  if (existsSync(statePath) && !values.restart) {
+    const state = JSON.parse(readFileSync(statePath, 'utf8')) as State;
+    if (!startsNewNight(state)) return state;
+  }
+  rmSync(directory, { recursive: true, force: true });
   mkdirSync(directory, { recursive: true });
-  if (existsSync(statePath)) return JSON.parse(readFileSync(statePath, 'utf8')) as State;
-  return { seed: 1_000 * randomInt(100, 100_000), results: {} };
+  return { seed: 100_000 * randomInt(100, 10_000), results: {} };
+}
+
+/** Seeds that have all passed are not new any more. */
+function startsNewNight({ seed, results }: State): boolean {
+  if (!values.nightly || values.table || values['keep-earlier'] || positionals.length > 0)
+    return false;
+  return nightlySuites(seed)
+    .flatMap(({ steps }) => steps)
+    .every(({ name }) => results[name]?.status === 'passed' && !results[name].hasFailedBefore);
 }
 
 function saveState(state: State): void {
@@ -97,24 +113,18 @@ function execute(name: string, command: string): { isOk: boolean; log: string } 
   return { isOk: status === 0, log };
 }
 
-function hasSkippedTests(log: string): boolean {
-  if (!existsSync(reportPath)) return /^== .*: SKIPPED/m.test(readFileSync(log, 'utf8'));
-  const report = JSON.parse(readFileSync(reportPath, 'utf8')) as Record<string, number>;
-  return report['numPassedTests'] !== report['numTotalTests'];
-}
-
 function runStep({ name, command }: Step, commit: string, last?: StepResult): StepResult {
   console.log(`${name}: running`);
-  rmSync(reportPath, { force: true });
   const startMs = performance.now();
   const { isOk, log } = execute(name, command);
   const seconds = Math.round((performance.now() - startMs) / 1_000);
   requireUnchanged(commit);
-  const status = isOk ? (hasSkippedTests(log) ? 'skipped' : 'passed') : 'failed';
+  const output = readFileSync(log, 'utf8');
+  const status = isOk ? (skippedLine.test(output) ? 'skipped' : 'passed') : 'failed';
   console.log(`${name}: ${status} after ${seconds} s${status === 'passed' ? '' : `; see ${log}`}`);
   const hasFailedBefore =
     last?.commit === commit && (last.status === 'failed' || last.hasFailedBefore === true);
-  return { status, commit, seconds, hasFailedBefore };
+  return { status, commit, seconds, hasFailedBefore, seeds: countSeeds(output) };
 }
 
 function selectSteps(suite: Suite): readonly Step[] {
@@ -142,13 +152,14 @@ function runSuite(suite: Suite, state: State, commit: string): void {
 
 const head = git('rev-parse', '--short=8', 'HEAD');
 const state = loadState();
-const suites = releaseSuites(state.seed);
+const suites = values.nightly ? nightlySuites(state.seed) : releaseSuites();
 const names = suites.flatMap(({ name, steps }) => [name, ...steps.map((step) => step.name)]);
 const unknown = positionals.find((start) => !names.some((name) => name.startsWith(start)));
 if (unknown !== undefined) throw new Error(`no suite or step is called "${unknown}"; see --help`);
 saveState(state);
 if (!values.table) for (const suite of suites) runSuite(suite, state, head);
-const { table, isComplete } = summarize(suites, state.results, head);
-console.log(`\nCommit ${head}, Node ${process.version}, seeds from ${state.seed}\n\n${table}`);
+const { table, seeds, isComplete } = summarize(suites, state.results, head);
+console.log(`\nCommit ${head}, Node ${process.version}\n\n${table}`);
+if (values.nightly) console.log(`\nSearched ${seeds} new seeds, from ${state.seed} on.`);
 console.log(`\n${isComplete ? 'Everything has' : 'Not everything has'} passed on this commit.`);
 process.exitCode = isComplete ? 0 : 1;

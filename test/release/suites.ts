@@ -1,4 +1,5 @@
-/** Everything that a release must pass. A step is the unit that an interrupted run repeats. */
+/** What a release and a night must pass. A step is the unit that an interrupted run repeats. */
+import { earlierCommits } from '../support/builds.ts';
 import { projectFiles } from '../support/repository.ts';
 
 export interface Step {
@@ -19,6 +20,8 @@ const apt = (packages: string): string =>
 const toolchains = apt('default-jdk-headless maven python3-venv');
 const conda = (name: string): string =>
   `test -d "$TEST_TOOLS/${name}/bin" || npm run -s tools -- ${name}`;
+const earlierBuild = (name: keyof typeof earlierCommits): string =>
+  `(cd "$TEST_TOOLS/${name}" && test -d dist && git rev-parse HEAD | grep ^${earlierCommits[name]}) || npm run -s tools -- ${name}`;
 const grpcurl =
   'command -v grpcurl || GOBIN="$TEST_TOOLS/bin" go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3';
 const localBase = 'localhost/highwater-base';
@@ -28,53 +31,38 @@ const baseImage = `test -n "$BASE_IMAGE" || STORAGE_DRIVER=vfs buildah inspect $
 const inClone = (command: string): string =>
   `clone=$(mktemp -d) && echo "$clone" && git clone -q . "$clone" && (cd "$clone" && ${command}) && rm -rf "$clone"`;
 
-/** The runner reads this report to find skipped tests. */
-const reporters = '--reporter verbose --reporter json --outputFile "$TEST_REPORT"';
-
 /** One step for each test file in a folder. */
 function testFiles(folder: string, prefix = ''): Step[] {
   return projectFiles()
     .filter((path) => path.startsWith(`test/${folder}/`) && path.endsWith('.test.ts'))
     .map((path) => ({
       name: path.slice('test/'.length, -'.test.ts'.length),
-      command: `${prefix}npx vitest run --project ${folder} ${reporters} ${path}`,
+      command: `${prefix}npx vitest run --project ${folder} --reporter verbose ${path}`,
     }));
 }
 
-/** CI selects these tests by tag, so its output cannot tell whether one skipped itself. */
-const unitTests: Step = {
-  name: 'unit',
-  command: `npx vitest run --project fast --project isolated --project slow ${reporters}`,
-};
-
-function script(name: string, args = ''): Step {
-  return { name: `${name} ${args}`.trim(), command: `npm run -s ${name} -- ${args}` };
+function script(name: string, args = '', prefix = ''): Step {
+  return { name: `${name} ${args}`.trim(), command: `${prefix}npm run -s ${name} -- ${args}` };
 }
 
-/** The simulator uses 1,000 seeds from `seed` on, and the chaos test three. */
-export function releaseSuites(seed: number): Suite[] {
-  const browser = apt('chromium');
-  // A range needs 300 seeds for its coverage to be checked.
-  const ranges = [
-    [0, 333],
-    [334, 666],
-    [667, 999],
-  ].map((range) => range.map((at) => seed + at).join('..'));
+/** The others, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
+const ciParts = ['static', 'internals', 'slow', 'simulator', 'integration', 'browser', 'runtimes'];
+const scaleCases = ['partitions', 'connections', 'groups', 'producers', 'transactional-ids'];
+
+export function releaseSuites(): Suite[] {
   return [
-    { name: 'ci', steps: [{ name: 'ci', command: inClone('.ci/run') }] },
     {
-      name: 'readme',
+      name: 'ci',
       steps: [
-        {
-          name: 'readme',
-          command: inClone('for run in 1 2 3 4 5; do time (npm ci && npm test) || exit; done'),
-        },
+        { name: 'ci/readme', command: inClone('.ci/run readme') },
+        ...ciParts.map((part) => ({ name: `ci/${part}`, command: `.ci/run ${part}` })),
       ],
     },
-    { name: 'unit', steps: [unitTests] },
-    { name: 'integration', installs: [toolchains], steps: testFiles('integration') },
-    { name: 'browser', installs: [browser], steps: testFiles('browser') },
-    { name: 'runtimes', installs: ['npm run -s tools -- bun deno'], steps: testFiles('runtimes') },
+    {
+      name: 'upgrade',
+      installs: [toolchains, earlierBuild('previous-version')],
+      steps: testFiles('upgrade'),
+    },
     { name: 'compat', installs: [toolchains, conda('s3')], steps: testFiles('compat') },
     { name: 'disks', installs: [apt('e2fsprogs xfsprogs btrfs-progs')], steps: testFiles('disks') },
     {
@@ -84,26 +72,55 @@ export function releaseSuites(seed: number): Suite[] {
     },
     { name: 'kubernetes', steps: testFiles('kubernetes') },
     { name: 'sweep', steps: [script('sweep')] },
-    { name: 'lessons', steps: [script('lessons')] },
-    { name: 'mutants', steps: [script('mutants')] },
-    { name: 'simulator', steps: ranges.map((range) => script('sim', `--seeds ${range}`)) },
+    {
+      name: 'mutants',
+      steps: [1, 2, 3].map((share) => script('mutants', `--share ${share}/3`)),
+    },
     {
       name: 'chaos',
       installs: [toolchains],
-      steps: [0, 1, 2].map((run) => script('chaos', `--minutes 10 --seed ${seed + run}`)),
+      steps: ['local', 'regions'].map((network) => script('chaos', `--network ${network}`)),
     },
     {
       name: 'soak',
-      installs: [browser, apt('prometheus iproute2 curl vde-switch vde-wirefilter'), grpcurl],
+      installs: [apt('chromium prometheus iproute2 curl vde-switch vde-wirefilter'), grpcurl],
       steps: testFiles('soak'),
     },
-    { name: 'scale', steps: [script('test:scale')] },
-    { name: 'endurance', steps: [script('endurance')] },
+    { name: 'scale', steps: scaleCases.map((name) => script('test:scale', name)) },
     {
       name: 'floors',
+      installs: [earlierBuild('floors-baseline')],
       steps: ['replicate', 'produce', 'consume', 'failover', 'partitions'].map((bench) =>
-        script('floors', bench),
+        script('floors', bench, 'BENCH_BASELINE="$TEST_TOOLS/floors-baseline" '),
       ),
     },
+  ];
+}
+
+/** Two hours of searches, from `seed` on, and the endurance hour. */
+export function nightlySuites(seed: number): Suite[] {
+  const simulate = (of: string, minutes: number): Step =>
+    script('sim', `--of ${of} --minutes ${minutes} --seed ${seed}`);
+  const everyTarget = `for target in $(npm run -s fuzz -- --list); do npm run -s fuzz -- "$target" --seconds 20 --seed ${seed} || exit; done`;
+  return [
+    {
+      name: 'simulator',
+      steps: [
+        simulate('cluster', 60),
+        simulate('quorum', 3),
+        simulate('backup', 10),
+        simulate('damage', 10),
+      ],
+    },
+    {
+      name: 'chaos',
+      installs: [toolchains],
+      steps: ['local', 'regions'].map((network, index) =>
+        script('chaos', `--network ${network} --seed ${seed + index}`),
+      ),
+    },
+    { name: 'damage', steps: [script('damage', `--seeds ${seed}..${seed + 299}`)] },
+    { name: 'fuzz', steps: [{ name: 'fuzz', command: everyTarget }] },
+    { name: 'endurance', steps: [script('endurance')] },
   ];
 }
