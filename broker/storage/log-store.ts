@@ -406,6 +406,6 @@ function encodeNumber(value: number): Buffer {
   return bytes;
 }
 
-function decodeNumber(bytes: Buffer | undefined): number | undefined {
+export function decodeNumber(bytes: Buffer | undefined): number | undefined {
   return bytes?.length === 8 ? readInt64(bytes, 0) : undefined;
 }

@@ -38,7 +38,9 @@ describe.each(supportedLevels)('golden data of feature level %i', (level) => {
   }, async () => {
     const { files } = await loadCapture(level, 'stopped-node');
     expect(Object.keys(files)).toContain('clean-stop');
-    await withRecoveredNode(files, expectStoppedState, expectStoppedRows);
+    await withRecoveredNode(files, expectStoppedState, (directory) =>
+      expectStoppedRows(directory, level),
+    );
   });
 
   it('decodes every inter-node link frame and message', async () => {

@@ -11,7 +11,7 @@ import {
   decodeCleanerCheckpoint,
   decodeProducers,
 } from '../../broker/storage/log-metadata.ts';
-import { logTables } from '../../broker/storage/log-store.ts';
+import { decodeNumber, logTables } from '../../broker/storage/log-store.ts';
 import { readReplica, until } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { invariant } from '../../proto/model/invariant.ts';
@@ -70,7 +70,7 @@ async function readOffsets(client: Client): Promise<number[]> {
 }
 
 /** Reads the rows directly, because a node rebuilds or expires those that it cannot use. */
-export async function expectStoppedRows(directory: string): Promise<void> {
+export async function expectStoppedRows(directory: string, level: number): Promise<void> {
   const store = await lmdbKeyValueOpener({ clock: nodeClock }).open(join(directory, 'meta'), {
     durability: 'synced',
     tables: [...logTables, 'quorum-snapshot'],
@@ -80,7 +80,12 @@ export async function expectStoppedRows(directory: string): Promise<void> {
     expect(rows('log-aborted').map(decodeAbortedTransaction)).toEqual([
       { producerId: 0, firstOffset: 3, markerOffset: 5, laterStart: 6 },
     ]);
-    expect(rows('log-compaction').map(decodeCleanerCheckpoint)).toEqual([
+    const sizes = rows('log-segment-sizes');
+    expect(sizes.map(decodeNumber)).toEqual(level === 1 ? [] : [61, 61, 3_073]);
+    // A copy of the sizes follows the checkpoint.
+    const compaction = rows('log-compaction');
+    expect(compaction.splice(1)).toEqual(sizes);
+    expect(compaction.map(decodeCleanerCheckpoint)).toEqual([
       { cleanedTo: 3, cleanBytes: 3_195, nextHorizonMs: -1 },
     ]);
     expect(rows('log-producers').flatMap(producersOf)).toEqual(
