@@ -12,7 +12,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { ProducerVerdict } from '../../replication/core/inputs.ts';
-import type { ProduceOptions } from '../../replication/partition.ts';
+import type { Partition, ProduceOptions } from '../../replication/partition.ts';
 import type { Principal } from '../../security/authenticator.ts';
 import type { HostedPartition } from '../hosted-partitions.ts';
 import type { PartitionWrite } from './produce-request.ts';
@@ -76,7 +76,9 @@ export class AppendGate<Candidate extends AppendCandidate> {
   }
 
   submit(candidate: Candidate): void {
-    if (this.#queues.size > 0 && this.#queues.has(queueKey(candidate)))
+    const isBehind = this.#queues.size > 0 && this.#queues.has(queueKey(candidate));
+    // Any other batch has not been held to the topic's limits, so it must not be appended later.
+    if (isBehind && isCertainlyNew(candidate.hosted.replica, candidate.header))
       return void this.#enqueue(candidate);
     const verdict = this.#check(candidate);
     if (verdict instanceof Promise) this.#resumeAfter(verdict, this.#enqueue(candidate));
@@ -181,6 +183,12 @@ function wouldBeAppended({ hosted: { replica }, header }: AppendCandidate): bool
   // The marker of the producer's previous transaction arrives while the next one is being verified.
   if (verdict?.kind === 'rejected') return verdict.code === 'CONCURRENT_TRANSACTIONS';
   return verdict?.kind === 'fresh';
+}
+
+/** Only a leader with loaded producer state can tell. Any other replica rejects the append itself. */
+export function isCertainlyNew(replica: Partition, header: BatchHeader): boolean {
+  const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
+  return verdict !== undefined && !isAlreadyWritten(verdict);
 }
 
 /** DUPLICATE_SEQUENCE means that the batch was written, but its offset is no longer remembered. */

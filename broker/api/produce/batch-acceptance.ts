@@ -15,14 +15,13 @@ import {
   checkTimestamps,
   missingKeyError,
 } from '../../../proto/records/produce-check.ts';
-import type { Partition } from '../../replication/partition.ts';
 import type {
   Inspection,
   InspectionJob,
   UnreadableBatch,
 } from '../../storage/compression/inspection.ts';
 import type { HostedPartition } from '../hosted-partitions.ts';
-import { isAlreadyWritten } from './append-gate.ts';
+import { isCertainlyNew } from './append-gate.ts';
 
 /** Checks the size, header and checksum, which needs no decompression. */
 export function validateHeader(
@@ -65,10 +64,4 @@ export function acceptRecords(
   return maxTimestamp === header.maxTimestamp
     ? header
     : stampTimestamp(bytes, header, maxTimestamp, false);
-}
-
-/** Only a leader with loaded producer state can tell. Any other replica rejects the append itself. */
-function isCertainlyNew(replica: Partition, header: BatchHeader): boolean {
-  const verdict = replica.isLeader ? replica.log.checkSequence(header) : undefined;
-  return verdict !== undefined && !isAlreadyWritten(verdict);
 }
