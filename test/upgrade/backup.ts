@@ -60,8 +60,14 @@ export async function expectRestorable(
     expect(await describeAccess(client)).toEqual(backup.access);
     const progress = await describeProgress(client);
     expect(progress).toHaveLength(backup.progress.length);
-    for (const [index, offset] of backup.progress.entries())
+    for (const [index, offset] of backup.progress.entries()) {
+      expect(offset).toBeGreaterThan(0);
       expect(progress[index]).toBeGreaterThanOrEqual(offset);
+    }
+    // An offset beyond the restored log would skip the next records.
+    for (const { committedOffset, highWatermark = -1n } of (await client.groups.describe(group))
+      .partitions)
+      expect(committedOffset).toBeLessThanOrEqual(highWatermark);
     await using user = await connect({ brokers: cluster.brokers, ...application });
     for (const [topic, count] of backup.recordCounts) {
       const restored = await readPartitions(user, topic);

@@ -5,10 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'vitest';
 import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { recoveryTimeoutMs } from '../chaos/faults/fault.ts';
 import { operator } from '../chaos/logins.ts';
 import { type Build, previousVersion } from '../support/builds.ts';
 import { RecordedProcess } from '../support/recorded-process.ts';
+
+export const newLevel = featureLevels.maxFeatureLevel;
+export const oldLevel = newLevel - 1;
 
 /** Skips the test if the previous version has not been built. */
 export function requirePreviousVersion({ skip }: TestContext): Build {

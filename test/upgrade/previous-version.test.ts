@@ -1,13 +1,21 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
+import { updateFeaturesApi } from '../../proto/kafka/messages/admin.ts';
 import { startDev } from '../browser/dev-process.ts';
 import { startArguments } from '../browser/follow-readme.ts';
 import { readFinalLog } from '../chaos/workloads/optional-workload.ts';
 import { clientTls, tlsSettings } from '../endurance/tls.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { thisBuild } from '../support/builds.ts';
-import { requirePreviousVersion, startMixedCluster } from './mixed-cluster.ts';
+import { KafkaTestClient } from '../support/kafka-client.ts';
+import {
+  newLevel,
+  oldLevel,
+  requirePreviousVersion,
+  startMixedCluster,
+  useBuild,
+} from './mixed-cluster.ts';
 
 const topic = 'orders';
 
@@ -27,6 +35,35 @@ it('replicates between both versions, and serves both clients, over mutual TLS',
   for (const reader of [client, oldClient])
     expect(await readFinalLog(reader, topic)).toHaveLength(6);
 });
+
+it.for([1, 3])(
+  'forms a cluster at the old level while voter %i runs the previous version',
+  async (outdated, context) => {
+    const previous = requirePreviousVersion(context);
+    const builds = [1, 2, 3].map((node) => (node === outdated ? previous : thisBuild));
+    const cluster = await startMixedCluster(builds, () => ({}));
+    onTestFinished(() => cluster.stop());
+    for (const broker of cluster.brokers) {
+      await using client = await connect({ brokers: [broker] });
+      expect(await client.admin.describeCluster()).toMatchObject({ featureLevel: oldLevel });
+    }
+
+    const node = cluster.node(outdated);
+    await node.kill('SIGTERM');
+    useBuild(cluster, outdated, thisBuild);
+    node.start();
+    await node.ready();
+    using kafka = await KafkaTestClient.connect(cluster.node(2).grpc);
+    const featureUpdates = [{ feature: 'highwater.version', maxVersionLevel: newLevel }];
+    await expect
+      .poll(() => kafka.send(updateFeaturesApi, 2, { featureUpdates, validateOnly: true }))
+      .toMatchObject({ errorCode: 0 });
+    await using client = await connect({ brokers: cluster.brokers });
+    // This would be a downgrade, and fail, if the validation had raised the level.
+    await client.admin.finalizeFeatures(oldLevel);
+    expect(await client.admin.finalizeFeatures()).toMatchObject({ level: newLevel });
+  },
+);
 
 it('continues with the data that "npm start" of the previous version left', async (context) => {
   const previous = requirePreviousVersion(context);

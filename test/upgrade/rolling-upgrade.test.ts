@@ -3,7 +3,6 @@ import { expect, it } from 'vitest';
 import { until } from '../../broker/testing/cluster-view.ts';
 import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
 import { recoveryTimeoutMs, waitUntilHealthy } from '../chaos/faults/fault.ts';
 import { injectFaults } from '../chaos/injector.ts';
@@ -13,11 +12,15 @@ import { optionalWorkloads } from '../chaos/workloads/catalog.ts';
 import { type Build, thisBuild } from '../support/builds.ts';
 import { summarizeViolations } from '../support/evidence.ts';
 import { backedUpTopics, describeAccess, expectRestorable, takeBackup } from './backup.ts';
-import { requirePreviousVersion, startMixedCluster, useBuild } from './mixed-cluster.ts';
+import {
+  newLevel,
+  oldLevel,
+  requirePreviousVersion,
+  startMixedCluster,
+  useBuild,
+} from './mixed-cluster.ts';
 import { startMirrorWorkload, startScheduleWorkload } from './workloads.ts';
 
-const newLevel = featureLevels.maxFeatureLevel;
-const oldLevel = newLevel - 1;
 const workloads = {
   ...optionalWorkloads,
   schedules: startScheduleWorkload,
@@ -60,6 +63,7 @@ it('rolls forward, back and forward again under load and crashes, finalizes, and
   await expectRestorable(newBackup, client);
   await run.audit(client);
   expect(summarizeViolations(run.violations)).toEqual([]);
+  expect(cluster.nodes.flatMap(({ crashes }) => crashes)).toEqual([]);
 });
 
 /** Each method returns once the cluster has recovered. */
@@ -110,7 +114,7 @@ class Operator {
     await this.#restart(controller, 'SIGKILL');
   }
 
-  /** The refusal must leave the node's data as it was. */
+  /** Afterwards the node starts again with this build. */
   async expectRefusalToStart(build: Build): Promise<void> {
     const node = this.#cluster.node(2);
     await node.kill('SIGTERM');
