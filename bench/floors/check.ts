@@ -69,10 +69,12 @@ function judge(bench: string, runs: readonly BenchResult[], baselineRuns: readon
     const reaches = (level: number, margin = 0): boolean =>
       bound === '>=' ? value >= level * (1 - margin) : value <= level * (1 + margin);
     const beside = theirs.length > 0 ? `, baseline ${theirs.join(', ')}` : '';
+    const isExcused =
+      !reaches(limit) && limit > 0 && theirs.length > 0 && reaches(median(theirs), tolerance);
+    const excuse = isExcused ? '; it holds only beside the baseline' : '';
     return {
-      text: `${bench} ${row} ${figure}: ${values.join(', ')}, floor ${bound} ${limit}${beside}`,
-      holds:
-        reaches(limit) || (limit > 0 && theirs.length > 0 && reaches(median(theirs), tolerance)),
+      text: `${bench} ${row} ${figure}: ${values.join(', ')}, floor ${bound} ${limit}${beside}${excuse}`,
+      holds: reaches(limit) || isExcused,
     };
   });
 }

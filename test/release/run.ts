@@ -66,6 +66,9 @@ const environment = {
   PATH: [process.env['PATH'], join(toolsPath, 'bin')].join(delimiter),
 };
 
+const interruptions = ['SIGINT', 'SIGTERM', 'SIGHUP'];
+const interruptedStatus = 130;
+
 function git(...args: string[]): string {
   return execFileSync('git', args, { cwd: root, encoding: 'utf8' }).trim();
 }
@@ -104,12 +107,15 @@ function saveState(state: State): void {
 function execute(name: string, command: string): { isOk: boolean; log: string } {
   const log = join(directory, `${name.replaceAll(/\W+/g, '-')}-${Date.now()}.log`);
   const file = openSync(log, 'w');
-  const { status } = spawnSync('bash', ['-c', command], {
+  const { status, signal } = spawnSync('bash', ['-c', command], {
     cwd: root,
     env: environment,
     stdio: ['ignore', file, file],
   });
   closeSync(file);
+  // An interrupted step has not failed, and must stay unrecorded.
+  if (status === interruptedStatus || interruptions.includes(signal ?? ''))
+    process.exit(interruptedStatus);
   return { isOk: status === 0, log };
 }
 
@@ -142,7 +148,7 @@ function runSuite(suite: Suite, state: State, commit: string): void {
   requireUnchanged(commit);
   for (const command of suite.installs ?? []) {
     const { isOk, log } = execute(`install for ${suite.name}`, command);
-    if (!isOk) console.log(`${suite.name}: could not install all that it needs; see ${log}`);
+    if (!isOk) return console.log(`${suite.name}: could not install all that it needs; see ${log}`);
   }
   for (const step of steps) {
     state.results[step.name] = runStep(step, commit, state.results[step.name]);

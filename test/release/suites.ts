@@ -10,7 +10,7 @@ export interface Step {
 
 export interface Suite {
   readonly name: string;
-  /** Commands that install what the steps need. If one fails, the tests that need it are skipped. */
+  /** Commands that install what the steps need. If one fails, the suite is not run. */
   readonly installs?: readonly string[];
   readonly steps: readonly Step[];
 }
@@ -45,8 +45,8 @@ function script(name: string, args = '', prefix = ''): Step {
   return { name: `${name} ${args}`.trim(), command: `${prefix}npm run -s ${name} -- ${args}` };
 }
 
-/** The others, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
-const ciParts = ['static', 'internals', 'slow', 'simulator', 'integration', 'browser', 'runtimes'];
+/** The others, `simulator`, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
+const ciParts = ['static', 'internals', 'slow', 'integration', 'browser', 'runtimes'];
 const scaleCases = ['partitions', 'connections', 'groups', 'producers', 'transactional-ids'];
 
 export function releaseSuites(): Suite[] {
@@ -71,6 +71,10 @@ export function releaseSuites(): Suite[] {
       steps: testFiles('image', `BASE_IMAGE=\${BASE_IMAGE:-${localBase}} `),
     },
     { name: 'kubernetes', steps: testFiles('kubernetes') },
+    {
+      name: 'simulator',
+      steps: [script('sim', '--seeds 1..100'), script('sim', '--of damage --seeds 1..100')],
+    },
     { name: 'sweep', steps: [script('sweep')] },
     {
       name: 'mutants',
@@ -101,7 +105,7 @@ export function releaseSuites(): Suite[] {
 export function nightlySuites(seed: number): Suite[] {
   const simulate = (of: string, minutes: number): Step =>
     script('sim', `--of ${of} --minutes ${minutes} --seed ${seed}`);
-  const everyTarget = `for target in $(npm run -s fuzz -- --list); do npm run -s fuzz -- "$target" --seconds 20 --seed ${seed} || exit; done`;
+  const everyTarget = `targets=$(npm run -s fuzz -- --list) && for target in $targets; do npm run -s fuzz -- "$target" --seconds 20 --seed ${seed} || exit; done`;
   return [
     {
       name: 'simulator',
