@@ -13,6 +13,7 @@ import {
   newLevel,
   oldLevel,
   requirePreviousVersion,
+  startCommand,
   startMixedCluster,
   useBuild,
 } from './mixed-cluster.ts';
@@ -47,6 +48,10 @@ it.for([1, 3])(
       await using client = await connect({ brokers: [broker] });
       expect(await client.admin.describeCluster()).toMatchObject({ featureLevel: oldLevel });
     }
+
+    expect(await startCommand(thisBuild, cluster, 'cluster features').succeeded()).toContain(
+      'run "highwater cluster features finalize"',
+    );
 
     const node = cluster.node(outdated);
     await node.kill('SIGTERM');

@@ -1,6 +1,7 @@
 /** `highwater cluster describe|reassign|features|events`. */
 
 import { eventKinds } from '../../../proto/model/events.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import type { BrokerInfo } from '../../admin/cluster-admin.ts';
 import type { RoundTrip } from '../../admin/health.ts';
 import {
@@ -137,6 +138,7 @@ export const clusterFeaturesCommand: Command = {
       if (action === undefined) {
         const { featureLevel } = await client.admin.describeCluster(limits);
         context.output.result(`The cluster is at feature level ${featureLevel}.`, { featureLevel });
+        suggestFinalizing(context.output, featureLevel);
         return exitCodes.ok;
       }
       if (action !== 'finalize')
@@ -152,9 +154,19 @@ export const clusterFeaturesCommand: Command = {
         context.output.note(
           `Some nodes support a higher feature level, but ${result.blockedReason}.`,
         );
+      else suggestFinalizing(context.output, result.level);
       return exitCodes.ok;
     }),
 };
+
+/** Some fixes stay off until then, and nothing else reminds an operator after an upgrade. */
+function suggestFinalizing(output: Output, level: number): void {
+  const { maxFeatureLevel } = featureLevels;
+  if (level < maxFeatureLevel)
+    output.note(
+      `This version supports level ${maxFeatureLevel}. Once every node runs it, run "highwater cluster features finalize".`,
+    );
+}
 
 export const clusterEventsCommand: Command = {
   options: [
