@@ -7,6 +7,7 @@
  * 2. The state machine sees only committed entries, in order and exactly once (rule B4.18).
  * 3. A failed effect stops the driver permanently. A flush is never retried (rule B5.2).
  */
+import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { limits } from '../../proto/model/limits.ts';
@@ -146,7 +147,9 @@ export class Quorum {
    * NOT_CONTROLLER if it was not appended, or with OUTCOME_UNKNOWN if leadership was lost before it
    * committed.
    */
-  propose(data: Uint8Array): Promise<LogIndex> {
+  propose(command: Uint8Array): Promise<LogIndex> {
+    // Tens of thousands of entries stay in memory, and each could retain a slab of Node's pool.
+    const data = copyUnpooled(command);
     return this.#request(data.length, (id) => ({ kind: 'propose', id, data }));
   }
 

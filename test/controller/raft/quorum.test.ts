@@ -66,6 +66,13 @@ describe('Quorum', () => {
     expect(await time.complete(quorum.readIndex(), 100)).toBe(5);
   });
 
+  it('keeps a proposal without the memory around it', async () => {
+    const { time, stateMachine, quorum } = await singleVoter();
+    await time.complete(quorum.propose(Buffer.alloc(65_536).subarray(0, 5)), 100);
+    const body = stateMachine.fresh.at(-1)?.body;
+    expect(body?.kind === 'command' && body.data.buffer.byteLength).toBe(5);
+  });
+
   it('flushes all proposals from one tick together', async () => {
     const { time, storage, quorum } = await singleVoter();
     let commits = 0;
