@@ -1,4 +1,4 @@
-/** What a release and a night must pass. A step is the unit that an interrupted run repeats. */
+/** The suites of the release and nightly checks. An interrupted run repeats its current step. */
 import { earlierCommits } from '../support/builds.ts';
 import { projectFiles } from '../support/repository.ts';
 
