@@ -23,16 +23,21 @@ jobs:
           persist-credentials: false
           # For the check of commit messages.
           fetch-depth: 0
-      # For the README's test line. The script installs the image's Node for the other parts.
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
           cache: npm
       - uses: actions/setup-java@v4
         with:
           distribution: temurin
-          java-version: 17
+          java-version: 25
           cache: maven
+      - uses: actions/setup-go@v5
+        with:
+          go-version-file: docs/examples/kafka/go/go.mod
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - run: .ci/run
         env:
           CHROME_PATH: /usr/bin/google-chrome
@@ -54,6 +59,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
           cache: npm
       - run: npm ci && npm test

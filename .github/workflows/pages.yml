@@ -24,7 +24,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 20
+          node-version: 26
           cache: npm
       - run: npm ci && npm run -s compile
       - run: mkdir site && node dist/broker/tools/cli/highwater.cjs lab --out site/index.html

@@ -22,7 +22,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
       - uses: azure/setup-helm@v4
       - run: npm ci
       - run: .ci/package "${GITHUB_REF_NAME#v}" "$GITHUB_REPOSITORY" "$RUNNER_TEMP/release"
@@ -60,7 +60,7 @@ jobs:
           path: ${{ runner.temp }}/release
       - uses: actions/setup-node@v4
         with:
-          node-version: 24
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - uses: azure/setup-helm@v4
       - uses: docker/setup-qemu-action@v3

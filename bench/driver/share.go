@@ -72,7 +72,7 @@ func startAtEarliest(ctx context.Context, admin *kgo.Client, group string) error
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig,
 		ResourceName: group,
 		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
-			{Name: "share.auto.offset.reset", Value: kadm.StringPtr("earliest")},
+			{Name: "share.auto.offset.reset", Value: new("earliest")},
 		},
 	}}
 	response, err := request.RequestWith(ctx, admin)

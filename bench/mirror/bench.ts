@@ -14,8 +14,8 @@ import { finishWriteback } from '../harness/page-cache.ts';
 import { drive, driverValueBytes } from '../peers/driver.ts';
 import {
   driverProgram,
+  kafkaVersion,
   mirrorMakerJars,
-  mirrorMakerVersion,
   requireInstalled,
 } from '../peers/locations.ts';
 import { startKafka } from '../peers/peer-cluster.ts';
@@ -82,7 +82,7 @@ export const mirrorBench: Bench = {
     return {
       records: '1.5 GB of random 1 KiB records in 6 partitions; three nodes on each side',
       warm_up: 'the first third of each copy is not timed',
-      mirror_maker: [mirrorMakerVersion, ...mirrorMakerSettings].join(' '),
+      mirror_maker: [kafkaVersion, ...mirrorMakerSettings].join(' '),
     };
   },
 };

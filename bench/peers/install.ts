@@ -1,6 +1,6 @@
 /**
  * `npm run peers`: builds the load driver, and installs Kafka, MirrorMaker, NATS, other Node clients and
- * the image's version of Node unless they are there. Needs Go, Maven and Java 17. `npm run peers -- clients`
+ * the image's version of Node unless they are there. Needs Go, Maven and Java 25. `npm run peers -- clients`
  * installs only what that benchmark uses, and needs no Java. Exits with 1 if a step fails.
  */
 import { spawnSync } from 'node:child_process';
@@ -26,7 +26,6 @@ import {
   kafkaJars,
   kafkaVersion,
   mirrorMakerJars,
-  mirrorMakerVersion,
   natsServer,
   natsVersion,
   type PeerClient,
@@ -121,9 +120,9 @@ const kafkaPeers = [
     install: installJars(kafkaJars, kafkaVersion, 'kafka_2.13', 'kafka-tools'),
   },
   {
-    name: `MirrorMaker ${mirrorMakerVersion}`,
+    name: `MirrorMaker ${kafkaVersion}`,
     isInstalled: existsSync(mirrorMakerJars),
-    install: installJars(mirrorMakerJars, mirrorMakerVersion, 'connect-mirror', 'connect-runtime'),
+    install: installJars(mirrorMakerJars, kafkaVersion, 'connect-mirror', 'connect-runtime'),
   },
 ];
 const clientPeers = [

@@ -8,19 +8,17 @@ import { fileURLToPath } from 'node:url';
 import { UsageError } from '../../client/cli/command.ts';
 
 export const kafkaVersion = '4.4.0';
-/** MirrorMaker 4.4.0 could not be downloaded. */
-export const mirrorMakerVersion = '4.3.1';
-export const natsVersion = 'v2.15.2';
+export const natsVersion = 'v2.15.4';
 /** A release of the major version in deploy/Dockerfile. */
-export const imageNodeVersion = '24.24.0';
+export const imageNodeVersion = '26.15.1';
 
 /** The npm packages of the other Node clients, with their versions. */
 export const clientPackages = {
-  platformatic: { '@platformatic/kafka': '2.15.0' },
+  platformatic: { '@platformatic/kafka': '2.20.0' },
   confluent: { '@confluentinc/kafka-javascript': '1.11.1' },
   kafkajs: { kafkajs: '2.2.4' },
-  nats: { '@nats-io/transport-node': '3.4.0', '@nats-io/jetstream': '3.4.0' },
-  bullmq: { bullmq: '6.9.0', ioredis: '6.2.0' },
+  nats: { '@nats-io/transport-node': '3.5.0', '@nats-io/jetstream': '3.5.0' },
+  bullmq: { bullmq: '6.9.14', ioredis: '6.2.0' },
 };
 
 export type PeerClient = keyof typeof clientPackages;
@@ -33,7 +31,7 @@ export const peersPath =
   process.env['BENCH_PEERS'] ?? fileURLToPath(new URL('../results/peers', import.meta.url));
 
 export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
-export const mirrorMakerJars = join(peersPath, `mirror-maker-${mirrorMakerVersion}`);
+export const mirrorMakerJars = join(peersPath, `mirror-maker-${kafkaVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
 /** Node's whole distribution, because building a native addon needs its headers. */
 export const imageNodeHome = join(peersPath, `nodejs-${imageNodeVersion}`);

@@ -17,7 +17,7 @@ trap 'buildah rm "$container" >/dev/null' EXIT
 root=$(buildah mount "$container")
 
 # Use this machine's release, so that its Node finds the libraries that it was built for.
-debootstrap --variant=minbase "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$root"
+debootstrap --variant=minbase --include=libatomic1 "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$root"
 rm -rf "${root:?}"/var/cache/apt "$root"/var/lib/apt/lists "$root"/usr/share/doc "$root"/usr/share/locale
 chroot "$root" useradd --uid 1000 --create-home node
 

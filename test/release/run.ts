@@ -22,7 +22,7 @@ import { nightlySuites, releaseSuites, type Step, type Suite } from './suites.ts
 const namesOf = (suites: readonly Suite[]): string => suites.map(({ name }) => name).join(', ');
 
 const usage = `Runs suites on the current commit, one at a time, and prints a table. Run it as root on Debian, with
-Go and micromamba, so that it can install what it needs.
+CI's languages and micromamba, so that it can install what it needs.
 
   npm run test:release                 run whatever has not passed on this commit
   npm run test:release -- soak sweep   only these suites, or the steps whose names start like this

@@ -17,7 +17,6 @@ export interface Suite {
 
 const apt = (packages: string): string =>
   `dpkg -s ${packages} >/dev/null 2>&1 || (apt-get update -q && apt-get install -q -y --no-install-recommends ${packages})`;
-const toolchains = apt('default-jdk-headless maven python3-venv');
 const conda = (name: string): string =>
   `test -d "$TEST_TOOLS/${name}/bin" || npm run -s tools -- ${name}`;
 const earlierBuild = (name: keyof typeof earlierCommits): string =>
@@ -30,6 +29,9 @@ const baseImage = `test -n "$BASE_IMAGE" || STORAGE_DRIVER=vfs buildah inspect $
 /** Runs a command in a new clone of the current commit. A failure keeps the clone, and its evidence. */
 const inClone = (command: string): string =>
   `clone=$(mktemp -d) && echo "$clone" && git clone -q . "$clone" && (cd "$clone" && ${command}) && rm -rf "$clone"`;
+
+const onNode = (version: number): string =>
+  `node=$(npx --yes --package node@${version} -- node -p process.execPath) && PATH=$(dirname "$node"):$PATH`;
 
 /** One step for each test file in a folder. */
 function testFiles(folder: string, prefix = ''): Step[] {
@@ -47,6 +49,7 @@ function script(name: string, args = '', prefix = ''): Step {
 
 /** The others, `simulator`, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
 const ciParts = ['static', 'internals', 'slow', 'integration', 'browser', 'runtimes'];
+const olderNodes = [20, 24];
 const scaleCases = ['partitions', 'connections', 'groups', 'producers', 'transactional-ids'];
 
 export function releaseSuites(): Suite[] {
@@ -55,15 +58,19 @@ export function releaseSuites(): Suite[] {
       name: 'ci',
       steps: [
         { name: 'ci/readme', command: inClone('.ci/run readme') },
+        ...olderNodes.map((version) => ({
+          name: `ci/readme on Node ${version}`,
+          command: inClone(`${onNode(version)} .ci/run readme`),
+        })),
         ...ciParts.map((part) => ({ name: `ci/${part}`, command: `.ci/run ${part}` })),
       ],
     },
     {
       name: 'upgrade',
-      installs: [toolchains, earlierBuild('previous-version')],
+      installs: [earlierBuild('previous-version')],
       steps: testFiles('upgrade'),
     },
-    { name: 'compat', installs: [toolchains, conda('s3')], steps: testFiles('compat') },
+    { name: 'compat', installs: [conda('s3')], steps: testFiles('compat') },
     { name: 'disks', installs: [apt('e2fsprogs xfsprogs btrfs-progs')], steps: testFiles('disks') },
     {
       name: 'image',
@@ -82,7 +89,6 @@ export function releaseSuites(): Suite[] {
     },
     {
       name: 'chaos',
-      installs: [toolchains],
       steps: ['local', 'regions'].map((network) => script('chaos', `--network ${network}`)),
     },
     {
@@ -118,7 +124,6 @@ export function nightlySuites(seed: number): Suite[] {
     },
     {
       name: 'chaos',
-      installs: [toolchains],
       steps: ['local', 'regions'].map((network, index) =>
         script('chaos', `--network ${network} --seed ${seed + index}`),
       ),

@@ -1,7 +1,3 @@
-import java.time.Duration;
-import java.util.List;
-import java.util.Map;
-import java.util.Optional;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
@@ -11,40 +7,38 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 /** Creates a topic, writes three records and reads them in a group. Arguments: BROKERS TOPIC. */
-public class Orders {
-  public static void main(String[] args) throws Exception {
-    String brokers = args[0];
-    String topic = args[1];
-    List<String> items = List.of("book", "lamp", "chair");
-    Map<String, Object> config = Map.of("bootstrap.servers", brokers);
+void main(String[] args) throws Exception {
+  String brokers = args[0];
+  String topic = args[1];
+  List<String> items = List.of("book", "lamp", "chair");
+  Map<String, Object> config = Map.of("bootstrap.servers", brokers);
 
-    try (var admin = Admin.create(config)) {
-      admin.createTopics(List.of(new NewTopic(topic, Optional.of(3), Optional.empty()))).all().get();
+  try (var admin = Admin.create(config)) {
+    admin.createTopics(List.of(new NewTopic(topic, Optional.of(3), Optional.empty()))).all().get();
+  }
+
+  try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
+    for (String item : items) {
+      producer.send(new ProducerRecord<>(topic, "customer-7", item)).get();
     }
+  }
 
-    try (var producer = new KafkaProducer<>(config, new StringSerializer(), new StringSerializer())) {
-      for (String item : items) {
-        producer.send(new ProducerRecord<>(topic, "customer-7", item)).get();
+  Map<String, Object> group =
+      Map.of(
+          "bootstrap.servers", brokers,
+          "group.id", topic + "-billing",
+          "group.protocol", "consumer",
+          "auto.offset.reset", "earliest",
+          "enable.auto.commit", false);
+  try (var consumer = new KafkaConsumer<>(group, new StringDeserializer(), new StringDeserializer())) {
+    consumer.subscribe(List.of(topic));
+    int read = 0;
+    while (read < items.size()) {
+      for (var record : consumer.poll(Duration.ofSeconds(1))) {
+        IO.println(record.key() + ": " + record.value());
+        read++;
       }
     }
-
-    Map<String, Object> group =
-        Map.of(
-            "bootstrap.servers", brokers,
-            "group.id", topic + "-billing",
-            "group.protocol", "consumer",
-            "auto.offset.reset", "earliest",
-            "enable.auto.commit", false);
-    try (var consumer = new KafkaConsumer<>(group, new StringDeserializer(), new StringDeserializer())) {
-      consumer.subscribe(List.of(topic));
-      int read = 0;
-      while (read < items.size()) {
-        for (var record : consumer.poll(Duration.ofSeconds(1))) {
-          System.out.println(record.key() + ": " + record.value());
-          read++;
-        }
-      }
-      consumer.commitSync();
-    }
+    consumer.commitSync();
   }
 }
