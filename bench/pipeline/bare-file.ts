@@ -94,7 +94,7 @@ export async function serveFile(path: string, port: number): Promise<VerifyRespo
     const count = files.readSync(fd, piece, filled, piece.length - filled, null);
     filled += count;
     let at = 0;
-    for (let step = nextBatch(piece, 0, filled); step.kind !== 'end' && step.kind !== 'torn'; ) {
+    for (let step = nextBatch(piece, 0, filled); step.kind !== 'end' && step.kind !== 'torn';) {
       if (step.kind === 'damaged') return { batches, bytes, damaged: damaged + 1 };
       batches++;
       at += step.byteLength;

@@ -173,7 +173,7 @@ export class BackupCoordinator {
   async #makePoints(): Promise<never> {
     const { clock, intervalMs, ownership, metadata } = this.#options;
     const currentRole = () => metadata.image.clusterId && this.#isCoordinator;
-    for (let role = currentRole(); ; ) {
+    for (let role = currentRole(); ;) {
       this.#options.signal.throwIfAborted();
       const dueMs = this.#dueMs;
       await this.#waitUntil(() => this.#dueMs !== dueMs || currentRole() !== role, dueMs);

@@ -181,7 +181,7 @@ export class LogCopier {
     const lane = schedulerOf(this.#context.clock).background;
     const pending: Buffer[] = [];
     let isAtEnd = from >= this.#stableEnd();
-    for (let next = from; !isAtEnd; ) {
+    for (let next = from; !isAtEnd;) {
       if (lane.mustYield(readMicros)) await lane.yield();
       const below = this.#stableEnd();
       const read = await this.#replica.log.borrow(next, {

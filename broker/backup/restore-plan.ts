@@ -44,13 +44,7 @@ export interface NewTopic {
  * - `conflict` marks another topic of that name, and `absent` a missing one whose progress was wanted.
  */
 export type TopicAction =
-  | 'copy'
-  | 'take over'
-  | 'create'
-  | 'progress'
-  | 'done'
-  | 'conflict'
-  | 'absent';
+  'copy' | 'take over' | 'create' | 'progress' | 'done' | 'conflict' | 'absent';
 
 export interface TopicPlan extends NewTopic {
   readonly source: SourceTopic;

@@ -54,7 +54,7 @@ export async function checkOwnerIsGone(
   if (owner === undefined || owner === clusterId) return;
   const watchMs = Math.max(minWatchMs, watchedHeartbeats * (last?.intervalMs ?? maxHeartbeatMs));
   note(`Watching the bucket for ${watchMs / 1_000} s, to see that its owner is gone.`);
-  for (const endMs = clock.now() + watchMs; clock.now() < endMs; ) {
+  for (const endMs = clock.now() + watchMs; clock.now() < endMs;) {
     await sleep(clock, 250, signal);
     if ((await bucket.readHeartbeat()).version !== version)
       throw new HighwaterError(

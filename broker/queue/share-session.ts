@@ -63,7 +63,7 @@ export class ShareSession {
 
   /** Yields the stored blocks in ascending order. */
   async *blocks(): AsyncGenerator<StoredBlock> {
-    for (let fromBlock = 0; ; ) {
+    for (let fromBlock = 0; ;) {
       const { blocks } = await this.#call(brokerMethods.readShare, {
         ...this.#identity,
         fromBlock,

@@ -186,7 +186,7 @@ export function decodeBlockBatches(
 ): BlockBatches | undefined {
   const endOffsets: Offset[] = [];
   const endPositions: number[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = readBatchHeader(bytes, at);
     if (header.kind !== 'batch' || (at > 0 && header.baseOffset !== endOffsets.at(-1)))
       return undefined;

@@ -76,7 +76,7 @@ async function createPoint(
   const { timeoutMs = defaultTimeoutMs } = withDurations(validateOptions(options, 'options'));
   const { onWaiting, ...limits } = options;
   const startedMs = runtime.clock.now();
-  for (let waitedMs = 0; ; ) {
+  for (let waitedMs = 0; ;) {
     const { point, blocker } = await calls.call(
       adminService.createRecoveryPoint,
       { waitedMs },

@@ -48,7 +48,7 @@ export async function repairCoordinator(
   // Listing first keeps the result if the response to the repair is lost.
   const { count, records } = await call(false);
   // The call after a repair is retried until the coordinator has loaded.
-  for (let left = count; left > 0 && options.acceptLoss === true; ) left = (await call(true)).count;
+  for (let left = count; left > 0 && options.acceptLoss === true;) left = (await call(true)).count;
   return {
     count,
     records: records.map((record) => ({ ...record, offset: BigInt(record.offset) })),

@@ -29,7 +29,7 @@ export async function findQueueConfig(
   name: string,
   options?: RequestOptions,
 ): Promise<ReadonlyMap<string, string> | undefined> {
-  for (let after = name.slice(0, -1); ; ) {
+  for (let after = name.slice(0, -1); ;) {
     const { queues, hasMore } = await calls.call(queueService.listQueues, { after }, options);
     const config = queues.find((queue) => queue.name === name)?.config;
     if (config !== undefined && config.size > 0) return config;

@@ -128,7 +128,7 @@ export class TransactionAdmin {
       (!isUnfinishedOnly || startedAtMs !== undefined) &&
       transactionalId.toLowerCase().includes(contains?.toLowerCase() ?? '');
     const found: TransactionSummary[] = [];
-    for (let after = ''; ; ) {
+    for (let after = ''; ;) {
       const { transactions, hasMore, partitionCount } = await this.#context.calls.call(
         transactionService.listTransactions,
         { ...request, after },

@@ -67,7 +67,7 @@ export class LockAdmin {
     const callLimits = this.#resolve(options);
     const summaries: LockSummary[] = [];
     for (let index = 0; index === 0 || index < this.#router.partitionCount; index++) {
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         const request: ListLocksRequest = { shard: partitionNumber(index), after };
         const { locks, hasMore } = await this.#router.call(
           index,

@@ -216,7 +216,7 @@ function* sendSnapshot(
   let isLast = false;
   while (subscriber.hasCredit && !isLast) {
     const parts: Uint8Array[] = [];
-    for (let bytes = 0; bytes < snapshotFrameBytes && !isLast; ) {
+    for (let bytes = 0; bytes < snapshotFrameBytes && !isLast;) {
       const next = remaining.next();
       if (next.done === true) isLast = true;
       else {

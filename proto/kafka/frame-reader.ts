@@ -90,7 +90,7 @@ export class FrameReader {
     if (first !== undefined && this.#position + length <= first.length)
       return viewOf(first, this.#skip(first, length), length);
     const joined = Buffer.allocUnsafe(length);
-    for (let filled = 0; filled < length; ) {
+    for (let filled = 0; filled < length;) {
       const chunk = this.#chunks.at(0) as Buffer;
       const count = chunk.copy(joined, filled, this.#position);
       this.#skip(chunk, count);

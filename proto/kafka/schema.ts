@@ -11,14 +11,7 @@
  */
 
 export type ScalarKind =
-  | 'bool'
-  | 'int8'
-  | 'int16'
-  | 'uint16'
-  | 'int32'
-  | 'int64'
-  | 'float64'
-  | 'uuid';
+  'bool' | 'int8' | 'int16' | 'uint16' | 'int32' | 'int64' | 'float64' | 'uuid';
 
 export type FieldType =
   | { readonly kind: ScalarKind }

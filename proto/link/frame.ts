@@ -131,10 +131,7 @@ export function readTimedHeartbeat(header: Buffer): HeartbeatTimes | undefined {
 
 /** A framing violation. The decoder cannot be used after reporting one. */
 export type FrameError =
-  | 'unknown-type'
-  | 'header-too-large'
-  | 'payload-too-large'
-  | 'payload-not-allowed';
+  'unknown-type' | 'header-too-large' | 'payload-too-large' | 'payload-not-allowed';
 
 export interface FrameSink {
   onFrame(type: number, streamId: number, header: Buffer, payload: Buffer): void;

@@ -95,7 +95,7 @@ function joinRecords(
  * on reaching malformed bytes.
  */
 export function* eachRecord(bytes: Uint8Array): IterableIterator<MetadataRecord> {
-  for (let position = 0; position < bytes.length; ) {
+  for (let position = 0; position < bytes.length;) {
     const { value, next } = readVarint(bytes, position);
     if (next + value > bytes.length) throw truncatedError(bytes);
     yield MetadataRecord.decode(bytes.subarray(next, next + value));

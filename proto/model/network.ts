@@ -28,8 +28,7 @@ export type NetworkPreset = 'local' | 'zones' | 'remote-replica' | 'regions' | '
 
 /** A preset, by default `local`, and links that change it. A later link overrides an earlier one. */
 export type NetworkDescription =
-  | NetworkPreset
-  | { readonly preset?: NetworkPreset; readonly links?: readonly NetworkLink[] };
+  NetworkPreset | { readonly preset?: NetworkPreset; readonly links?: readonly NetworkLink[] };
 
 interface Preset {
   readonly summary: string;

@@ -208,7 +208,7 @@ export function withCrc(batch: Buffer): Buffer {
 
 /** The headers of consecutive batches that have already been validated. */
 export function* batchHeaders(batches: Buffer): Generator<BatchHeader> {
-  for (let at = 0; at < batches.length; ) {
+  for (let at = 0; at < batches.length;) {
     const header = readBatchHeader(batches, at);
     invariant(header.kind === 'batch', 'a validated batch must have a valid header');
     yield header;

@@ -97,13 +97,7 @@ export interface LinkWatcher {
  * - `local`: this side closed it.
  */
 export type LinkCloseReason =
-  | 'refused'
-  | 'unreachable'
-  | 'closed'
-  | 'silent'
-  | 'mismatch'
-  | 'protocol'
-  | 'local';
+  'refused' | 'unreachable' | 'closed' | 'silent' | 'mismatch' | 'protocol' | 'local';
 
 export interface LinkStreamHandlers {
   /** The link is up and the peer is identified. Only called on outgoing streams. */

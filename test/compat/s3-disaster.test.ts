@@ -58,7 +58,7 @@ function startBilling(hw: Client): void {
 /** Sends about 2 MB a second until the cluster is gone. */
 async function sendOrders(hw: Client, round: number): Promise<never> {
   const producer = hw.producer();
-  for (let count = 0; ; ) {
+  for (let count = 0; ;) {
     const orders = Array.from({ length: 10 }, () => ({
       topic: 'orders',
       key: `${round}-${count++}`,

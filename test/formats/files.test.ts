@@ -223,7 +223,7 @@ it('the event journal returns every event, in pages that fit in a link header', 
         Array.from({ length: 200 }, () => event),
         { timestampMs: 0, revision: revision(1) },
       );
-      for (let next = 1; next <= 200; ) {
+      for (let next = 1; next <= 200;) {
         const { events, nextSequence } = journal.read({ fromSequence: next, limit: 500 });
         expect(Buffer.byteLength(JSON.stringify(events))).toBeLessThan(limits.maxLinkHeaderBytes);
         expect(events[0]).toMatchObject({ ...event, sequence: next });

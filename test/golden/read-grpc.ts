@@ -48,7 +48,7 @@ function splitFrames(base64: string): Buffer[] {
   const bytes = Buffer.from(base64, 'base64');
   const messages: Buffer[] = [];
   // A cancelled call may end in the middle of a message.
-  for (let at = 0; at + 5 <= bytes.length; ) {
+  for (let at = 0; at + 5 <= bytes.length;) {
     const end = at + 5 + bytes.readUInt32BE(at + 1);
     if (bytes[at] !== 0) throw new Error('compressed gRPC messages are not supported');
     if (end > bytes.length) break;

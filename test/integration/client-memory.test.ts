@@ -113,7 +113,7 @@ describe('client memory', () => {
 
 /** Waits until `measure` has returned the same value for half a second. */
 async function waitUntilStable(measure: () => number): Promise<void> {
-  for (let same = 0, last = -1; same < 10; ) {
+  for (let same = 0, last = -1; same < 10;) {
     await new Promise((next) => setTimeout(next, 50));
     same = measure() === last ? same + 1 : 0;
     last = measure();

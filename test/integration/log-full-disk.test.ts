@@ -104,7 +104,7 @@ describe.skipIf(!canMount)(title, () => {
     expect(await done).toBeUndefined();
     expect(log.storedEnd).toBe(stored + 1);
 
-    for (let from = log.logStartOffset; from < log.logEndOffset; ) {
+    for (let from = log.logStartOffset; from < log.logEndOffset;) {
       const read = await log.read({ from, maxBytes: 1e7, upTo: log.logEndOffset });
       expect(read.endOffset).toBeGreaterThan(from);
       from = read.endOffset;

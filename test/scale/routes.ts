@@ -25,7 +25,7 @@ export class Routes {
   /** Drops the connections, and waits until a running node leads each partition. */
   async refresh(): Promise<void> {
     await this.close();
-    for (const endMs = performance.now() + patienceMs; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + patienceMs; performance.now() < endMs;) {
       const { partitions } = await this.#client.admin.describeTopic(this.#topic);
       this.#leaders = partitions.map(({ leader }) => leader);
       if (this.#leaders.every((id) => id !== undefined && this.#cluster.node(id).isRunning)) return;

@@ -51,7 +51,7 @@ it.skipIf(browserPath === undefined || process.platform !== 'linux')(
 
     const [megabytes, keyMs]: [number[], number[]] = [[], []];
     let runs = 0;
-    for (const endMs = performance.now() + 600_000; performance.now() < endMs || runs === 0; ) {
+    for (const endMs = performance.now() + 600_000; performance.now() < endMs || runs === 0;) {
       await sleep(1_000);
       megabytes.push(await rendererMegabytes(session));
       const pressedMs = performance.now();

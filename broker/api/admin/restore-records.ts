@@ -88,7 +88,7 @@ function append(
 /** Checks only the format. The topic's rules for keys and timestamps may be newer than its records. */
 async function validate({ inspector }: Dependencies, bytes: Buffer): Promise<BatchHeader[]> {
   const headers: BatchHeader[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = nextBatch(bytes, at);
     if (header.kind !== 'batch')
       throw new HighwaterError('CORRUPT_BATCH', `the batch at byte ${at} is incomplete or corrupt`);

@@ -177,7 +177,7 @@ export class DelayedFetch {
   /** Runs passes until the fetch can complete or every partition is drained. */
   async #readAvailable(): Promise<void> {
     this.#drained.clear();
-    for (let readers = this.#readers; readers.length > 0; ) {
+    for (let readers = this.#readers; readers.length > 0;) {
       await this.#pass(readers);
       // A reader that awaits a leadership proof has not had its chance to read yet.
       if (this.#proofs.length > 0) {
@@ -196,7 +196,7 @@ export class DelayedFetch {
         await nextTurn(this.#context);
       if (this.#mustReadAlone(reader)) await this.#finishDiskReads();
       this.#context.signal.throwIfAborted();
-      for (let hasMore = true; hasMore && this.#scheduler.hasMemory; ) hasMore = this.#step(reader);
+      for (let hasMore = true; hasMore && this.#scheduler.hasMemory;) hasMore = this.#step(reader);
       if (this.#diskReads.length >= maxDiskReads) await this.#finishDiskReads();
     }
     if (this.#diskReads.length > 0) await this.#finishDiskReads();

@@ -19,7 +19,7 @@ export async function findByTimestamp(
   { replica, inspector, principal, below }: SearchScope,
   timestamp: number,
 ): Promise<TimedOffset | undefined> {
-  for (let from = replica.logStartOffset; from < below; ) {
+  for (let from = replica.logStartOffset; from < below;) {
     const batch = await replica.log.findTimestamp(timestamp, below, from);
     if (batch === undefined) break;
     const bytes = await readBatchAt(replica, batch.offset, below);

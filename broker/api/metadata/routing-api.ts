@@ -34,8 +34,7 @@ export interface LiveCluster {
 }
 
 export type TopicLookup =
-  | { readonly topic: TopicImage }
-  | { readonly ref: TopicRef; readonly failure: Failure };
+  { readonly topic: TopicImage } | { readonly ref: TopicRef; readonly failure: Failure };
 
 /** How long a lookup of a missing topic may wait for the controllers, which takes about three round trips. */
 const controllerWaitMs = 2000;

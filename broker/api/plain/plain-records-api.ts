@@ -130,7 +130,7 @@ export class PlainRecordsApi {
       limits.maxClientMessageBytes - request.partitions.length * partitionOverheadBytes;
     const maxBytes = Math.max(1, Math.min(request.maxBytes, capacity));
     const deadlineMs = clock.now() + Math.min(request.maxWaitMs, maxFetchWaitMs);
-    for (let waitMs = 0; ; ) {
+    for (let waitMs = 0; ;) {
       const startMs = clock.now();
       const fetched = await this.#fetchRound(context, { ...request, maxBytes, maxWaitMs: waitMs });
       context.signal.throwIfAborted();

@@ -104,7 +104,7 @@ class ResponseBuilder {
       nextEpoch: read.offsetEpoch,
       caughtUp: false,
     };
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.#freeBytes <= 0 || this.#decompressedBytes >= limits.maxDecompressedBytes)
         return partial;
       if (this.#context.lane.mustYield()) await nextTurn(this.#context);

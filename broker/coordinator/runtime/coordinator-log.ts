@@ -81,7 +81,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
     const end = this.#replica.log.endOffset;
     const lane = schedulerOf(this.#clock).background;
     await this.#waitUntilCommitted();
-    for (let next = this.#replica.log.startOffset; this.isLeader && next < end; ) {
+    for (let next = this.#replica.log.startOffset; this.isLeader && next < end;) {
       const buffers = await this.#replica.log.read(next, { maxBytes: loadSliceBytes, below: end });
       if (buffers.length === 0) break;
       beginActivity('coordinator-load');
@@ -125,7 +125,7 @@ export class PartitionCoordinatorLog implements CoordinatorLog {
 
 /** Pauses between records, because one batch can hold a hundred thousand. */
 function* readRecords(buffer: Buffer, onRecord: (record: RecordCursor) => void): Steps {
-  for (let at = 0; ; ) {
+  for (let at = 0; ;) {
     const batch = nextBatch(buffer, at);
     if (batch.kind !== 'batch') return;
     const cursor = openBatch(buffer, batch);

@@ -51,7 +51,7 @@ function dropEmptyBatches(data: PartitionData): PartitionData {
   let lastEmpty: Buffer | undefined;
   for (const buffer of data.batches) {
     let runStart = 0;
-    for (let at = 0; at < buffer.length; ) {
+    for (let at = 0; at < buffer.length;) {
       const end = at + batchPrefixBytes + buffer.readUInt32BE(at + layout.batchLength);
       if (buffer.readInt32BE(at + layout.recordCount) === 0) {
         if (at > runStart) kept.push(buffer.subarray(runStart, at));

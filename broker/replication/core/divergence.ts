@@ -40,8 +40,7 @@ export function epochEnd(log: EpochView, epoch: LeaderEpoch | undefined): EpochE
 }
 
 export type Agreement =
-  | { readonly kind: 'agree' }
-  | { readonly kind: 'diverged'; readonly at: EpochEnd };
+  { readonly kind: 'agree' } | { readonly kind: 'diverged'; readonly at: EpochEnd };
 
 /**
  * Compares a follower's log tail with the leader's log. Both must be in the same epoch (rule B2.4).

@@ -227,7 +227,7 @@ export class RepairAttempt {
 
   /** Fills the end of a range whose start is lost, backwards from the next intact batch. */
   async #spliceEnd(range: DamagedRange): Promise<void> {
-    for (let { from } = range; from < range.to; ) {
+    for (let { from } = range; from < range.to;) {
       let next = range.to;
       for (const source of this.#peers.nodes) {
         const replies = new Map<NodeId, CopyReply>();

@@ -108,7 +108,7 @@ async function runPausable(
 ): Promise<Decision> {
   const lane = schedulerOf(clock).background;
   beginActivity('log-cleaner');
-  for (let awaited: unknown; ; ) {
+  for (let awaited: unknown; ;) {
     if (lane.mustYield()) {
       await lane.yield();
       if (throttle.isClosed) return 'stop';

@@ -235,7 +235,7 @@ async function forEachBlock(
 ): Promise<number> {
   let expected = firstSequence;
   const fileBytes = await file.size();
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const header = await readHeaderAt(file, position);
     if (header === undefined || (expected !== undefined && header.sequence !== expected))
       return position;

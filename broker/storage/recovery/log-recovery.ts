@@ -231,7 +231,7 @@ async function scanPastDamage(
   const { known, files, input } = log;
   const at = Math.min(first.end.offset, known.damage?.at ?? Infinity);
   let longest: Pick<RecoveryOutcome, 'tail' | 'verdict'> | undefined;
-  for (let tail = first; ; ) {
+  for (let tail = first; ;) {
     const epochs = withLaterEpochs(tail.epochs, known.epochs);
     const checkpointEnd = await findBatchAfter(context, files, tail.end, epochs);
     if (checkpointEnd === undefined) break;

@@ -215,7 +215,7 @@ export async function copySegmentFrom(
   try {
     target = await fs.open(copy.path, 'create');
     let chunk = Buffer.allocUnsafeSlow(copyChunkBytes);
-    for (let at = copy.from; at < copy.source.bytes; ) {
+    for (let at = copy.from; at < copy.source.bytes;) {
       const count = await readFully(lease.handle, chunk, at).catch(ignoreUnreadable);
       if (count === 0) break;
       if (count !== undefined) {

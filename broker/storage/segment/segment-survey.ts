@@ -33,7 +33,7 @@ export async function findRuns(
 ): Promise<BatchRun[]> {
   const runs: BatchRun[] = [];
   const checks = { nextOffset: undefined, epoch: -1, checkCrc: true, stopAtUnreadable: true };
-  for (let { from } = search; runs.length < maxRuns; ) {
+  for (let { from } = search; runs.length < maxRuns;) {
     let run = undefined as BatchRun | undefined;
     await scanSegment(file, { from, to: search.to, ...checks }, (batch) => {
       const { header, position } = batch;

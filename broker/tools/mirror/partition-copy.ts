@@ -184,7 +184,7 @@ export class PartitionCopy {
     const { logs } = this.#context;
     let appending = Promise.resolve();
     try {
-      for (let position = from; ; ) {
+      for (let position = from; ;) {
         this.#followDeletions();
         const { batches, next, obstacle } = await this.#fetch(
           logs,

@@ -217,7 +217,7 @@ async function* readBatches(
   signal: AbortSignal,
   report: (problem: string) => void,
 ): AsyncGenerator<ComparedRecord[], undefined> {
-  for (let offset = from; offset < to; ) {
+  for (let offset = from; offset < to;) {
     const fetched = await logs.read({ ...place, offset, maxBytes }, signal);
     const { headers, next, obstacle } = selectCommitted(fetched, offset, false);
     if (next === offset && obstacle === undefined)

@@ -19,7 +19,7 @@ interface PathStep {
 
 export function balanceLeaders(layout: Layout): void {
   // Repeat until stable, because a reordering may open new paths.
-  for (let isStable = false; !isStable; ) {
+  for (let isStable = false; !isStable;) {
     isStable = true;
     for (const topic of [...layout.topics, undefined])
       while (shiftOneLeadership(layout, topic)) isStable = false;

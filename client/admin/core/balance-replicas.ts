@@ -25,7 +25,7 @@ export function balanceReplicas(layout: Layout): void {
   for (const topic of layout.topics)
     for (const partition of topic.partitions) separateColocated(layout, topic, partition);
   // Repeat until stable, because one move may lift a rack constraint on another.
-  for (let isStable = false; !isStable; ) {
+  for (let isStable = false; !isStable;) {
     isStable = true;
     if (balanceRacks(layout)) isStable = false;
     for (const topic of layout.topics) if (balanceTopic(layout, topic)) isStable = false;

@@ -42,7 +42,7 @@ async function readBatches(
     : [{}];
   const read = async (start: (typeof starts)[number]): Promise<void> => {
     for await (const batch of client.reader({ topic, signal, follow, ...start }).batches())
-      for (const cursor = batch.cursor(); cursor.next(); ) onValue(cursor.value());
+      for (const cursor = batch.cursor(); cursor.next();) onValue(cursor.value());
   };
   await Promise.all(starts.map(read)).catch((caught: unknown) => {
     if (!signal.aborted) throw caught;

@@ -32,7 +32,7 @@ export function sharedNow(): number {
 export async function runOpenLoop(loop: OpenLoop): Promise<void> {
   const { count, startMs, signal } = loop;
   const dueMs = (index: number): number => startMs + (index * 1_000) / loop.recordsPerSecond;
-  for (let sent = 0; sent < count; ) {
+  for (let sent = 0; sent < count;) {
     const isBlocked = loop.isBacklogged?.() === true;
     const waitMs = Math.max(dueMs(sent) - sharedNow(), isBlocked ? 1 : 0);
     await new Promise((resolve) =>

@@ -78,7 +78,7 @@ export function randomPayloads(count: number, bytes: number): Buffer[] {
 }
 
 function fillWithJson(bytes: Buffer): void {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const status = ['created', 'paid', 'shipped', 'delivered'][randomInt(4)];
     const event = `{"id":"${randomUUID()}","status":"${status}","customer":{"id":${randomInt(1e6)},"country":"DE"},"currency":"EUR","amount":${randomInt(1e5)},"source":"checkout-service"}`;
     at += bytes.write(event, at, 'latin1');

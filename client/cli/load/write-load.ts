@@ -118,7 +118,7 @@ export class LoadWriter {
     const endMs = meter.startMs + (load.durationMs ?? Number.POSITIVE_INFINITY);
     let remaining = load.count;
     const keepSending = async (producer: LoadProducer): Promise<void> => {
-      for (let sentMs = sharedNow(); remaining > 0 && sentMs < endMs && !meter.failed.aborted; ) {
+      for (let sentMs = sharedNow(); remaining > 0 && sentMs < endMs && !meter.failed.aborted;) {
         const records: LoadRecord[] = [];
         while (records.length < load.recordsPerSend && remaining-- > 0)
           records.push(this.#ring.next());

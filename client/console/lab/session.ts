@@ -182,7 +182,7 @@ export class Session implements Playhead {
   }
 
   async #playFrames(): Promise<void> {
-    for (let lastMs = performance.now(); ; ) {
+    for (let lastMs = performance.now(); ;) {
       const nowMs = await new Promise<number>((resolve) => requestAnimationFrame(resolve));
       const frameMs = Math.max(0, nowMs - lastMs);
       if (this.pace === 'fast' && frameMs < fastFrameMs) continue;

@@ -115,7 +115,7 @@ export class LogView {
     const end = from + limits.maxRepeatedElements;
     let bytes = 0;
     let to = from - 1;
-    for (let entry = this.entryAt(from); entry !== undefined && entry.index < end; ) {
+    for (let entry = this.entryAt(from); entry !== undefined && entry.index < end;) {
       bytes += entryBytes(entry);
       if (bytes > maxBytes && to >= from) break;
       to = entry.index;

@@ -135,7 +135,7 @@ class LogStream {
 
 function writeBlocking(descriptor: number, bytes: Buffer): void {
   const deadlineMs = performance.now() + flushTimeoutMs;
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     try {
       at += writeSync(descriptor, bytes, at);
     } catch (caught) {

@@ -51,7 +51,7 @@ async function connectAs(user: string) {
         for await (const _ of client.reader({ topic: 'orders', from: 'earliest' })) break;
       },
       async kafka() {
-        for (let bytes = 0; bytes === 0; )
+        for (let bytes = 0; bytes === 0;)
           bytes = (await fetchOnce()).responses[0]?.partitions[0]?.records?.length ?? 0;
       },
     },

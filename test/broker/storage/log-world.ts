@@ -205,7 +205,7 @@ export class LogWorld {
 
 export async function readWhole(world: LogWorld, log: PartitionLog): Promise<Buffer> {
   const buffers: Buffer[] = [];
-  for (let from = log.logStartOffset; from < log.logEndOffset; ) {
+  for (let from = log.logStartOffset; from < log.logEndOffset;) {
     const request = { from, maxBytes: 4000, upTo: log.logEndOffset };
     const read = await world.run(Promise.resolve(log.read(request)));
     invariant(read.endOffset > from, `a read at offset ${from} must return a batch`);

@@ -116,7 +116,7 @@ const lengthEnd = 12;
 /** Decodes a segment of uncompressed batches. Throws at the first malformed batch. */
 function decodeBatches(bytes: Buffer, name: string): AuditBatch[] {
   const batches: AuditBatch[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const location = `${name} at byte ${at}`;
     if (bytes.length - at < headerBytes) throw new Error(`${location}: torn batch header`);
     const end = at + lengthEnd + bytes.readInt32BE(at + 8);

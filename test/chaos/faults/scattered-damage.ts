@@ -81,7 +81,7 @@ function oldBatches(folder: string): Map<bigint, StoredBatch> {
   for (const path of segments.slice(0, Math.floor((segments.length - 1) / 2))) {
     const file = readFileSync(path);
     // A batch starts with 8 bytes of base offset and 4 of length, which counts neither.
-    for (let position = 0; position + 12 <= file.length; ) {
+    for (let position = 0; position + 12 <= file.length;) {
       const bytes = file.subarray(position, position + 12 + file.readUInt32BE(position + 8));
       batches.set(bytes.readBigUInt64BE(), { path, position, bytes });
       position += bytes.length;

@@ -32,7 +32,7 @@ function startJavaClient(java: Java): (command: string) => Promise<string[]> {
   ]();
   return async (command) => {
     child.stdin.write(`${command}\n`);
-    for (const lines: string[] = []; ; ) {
+    for (const lines: string[] = []; ;) {
       const { value } = await output.next();
       if (value === undefined) throw new Error(`${command} failed: ${log}`);
       if (value === 'done') return lines.sort();

@@ -125,7 +125,7 @@ function readFrames(pieces: readonly Buffer[]): DecodedFrames {
 function splitRandomly(bytes: Buffer, seed: number): Buffer[] {
   const random = seededRandom(seed);
   const pieces: Buffer[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const size = 1 + random.below(random.below(3) === 0 ? 20_000 : 12);
     pieces.push(bytes.subarray(at, at + size));
     at += size;

@@ -247,7 +247,7 @@ async function resume(cluster: SimCluster, client: Client, past: Past): Promise<
   for (const { input, output } of stages)
     for (const value of acknowledged.keys())
       if (value.startsWith(input)) expected.add(`${output} ${value}`);
-  for (const deadlineMs = world.time.now() + resumeMs; expected.size > 0 || tokens.length === 0; ) {
+  for (const deadlineMs = world.time.now() + resumeMs; expected.size > 0 || tokens.length === 0;) {
     if (world.time.now() > deadlineMs)
       throw new Violation('S86', `skipped: ${[...expected].slice(0, 5).join(', ')}`);
     await world.sleep(1_000);

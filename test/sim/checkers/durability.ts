@@ -99,7 +99,7 @@ export class CommittedRecordsChecker implements ReplicaChecker {
   }
 
   #compare(replica: ReadReplica, from: number, to: number): void {
-    for (let at = from; at < to; ) {
+    for (let at = from; at < to;) {
       const read = replica.driver.log.read(offset(at), { maxBytes: 1_000_000, below: offset(to) });
       if (read instanceof Promise) {
         const start = at;
@@ -125,7 +125,7 @@ export class CommittedRecordsChecker implements ReplicaChecker {
     const known = this.#partition(replica.partitionKey);
     let next = 0;
     for (const bytes of batches) {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const header = readBatchHeader(bytes, at);
         if (header.kind !== 'batch')
           throw new Violation(

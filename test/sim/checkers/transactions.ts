@@ -151,7 +151,7 @@ async function checkCommittedRead(
   history: TransactionHistory,
 ): Promise<string | undefined> {
   let next: number = log.startOffset;
-  for (let from = log.startOffset; from < below; ) {
+  for (let from = log.startOffset; from < below;) {
     const read = hideTransactions(
       await log.borrow(from, { maxBytes: 4_000, below, isCommitted: true }),
     );

@@ -142,7 +142,7 @@ async function readRecords(
 ): Promise<readonly KeyedRecord[]> {
   const found: KeyedRecord[] = [];
   if (driver.log.remote !== undefined) await driver.log.remote.refresh();
-  for (let at = driver.logStartOffset; at < below; ) {
+  for (let at = driver.logStartOffset; at < below;) {
     const batches = await driver.log.read(at, { maxBytes: 4_000_000, below });
     const before = at;
     for (const bytes of batches) at = decodeBatches(bytes, found, derived);
@@ -158,7 +158,7 @@ function decodeBatches(
   derived: DerivedStateChecker,
 ): ReturnType<typeof offset> {
   let end = offset(0);
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = readBatchHeader(bytes, at);
     if (header.kind !== 'batch') throw new Violation('audit', `a log holds ${header.kind}`);
     derived.add(header);

@@ -38,7 +38,7 @@ export function storedBatches(disk: MemoryDisk, folder: string): StoredBatch[] {
   return filesIn(disk, folder).flatMap((path) => {
     const content = contentOf(disk, path);
     const batches: StoredBatch[] = [];
-    for (let header = nextBatch(content, 0); header.kind === 'batch'; ) {
+    for (let header = nextBatch(content, 0); header.kind === 'batch';) {
       const end = header.at + header.byteLength;
       batches.push({ path, header, bytes: content.subarray(header.at, end) });
       header = nextBatch(content, end);

@@ -179,7 +179,7 @@ async function readCommitted({
   logStartOffset,
 }: PartitionDriver): Promise<KeyValue[]> {
   const records: KeyValue[] = [];
-  for (let at = logStartOffset; at < below; ) {
+  for (let at = logStartOffset; at < below;) {
     const read = await log.borrow(at, { maxBytes: 1_000_000, below, isCommitted: true });
     for (const bytes of read.buffers)
       for (const header of batchHeaders(bytes)) {

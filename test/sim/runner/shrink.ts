@@ -46,7 +46,7 @@ class Attempts {
 /** Drops each chunk of `size` consecutive faults that the failure does not need. */
 async function dropChunks(attempts: Attempts, faults: number[], size: number): Promise<number[]> {
   let left = faults;
-  for (let at = 0; at < left.length; ) {
+  for (let at = 0; at < left.length;) {
     const fewer = [...left.slice(0, at), ...left.slice(at + size)];
     if (await attempts.keepIfFails({ ...attempts.best, faults: fewer })) left = fewer;
     else at += size;

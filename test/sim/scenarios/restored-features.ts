@@ -191,7 +191,7 @@ export function expectNewPositionsReported(): Promise<void> {
 /** Keeps a transaction open at all times, each for three seconds. */
 function overlapTransactions(scene: BackupScene, topic: string): void {
   const repeat = async (afterMs: number): Promise<void> => {
-    for (await scene.world.sleep(afterMs); ; ) {
+    for (await scene.world.sleep(afterMs); ;) {
       const commit = await openTransaction(scene, topic);
       await scene.world.sleep(3_000);
       await commit();

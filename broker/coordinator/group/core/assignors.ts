@@ -250,11 +250,11 @@ function balance(assignees: readonly Assignee[]): void {
     donors: assignees.toSorted(mostLoadedFirst),
     remainingTopics: maxSearchedTopics,
   };
-  for (let hasMoved = true; hasMoved; ) {
+  for (let hasMoved = true; hasMoved;) {
     hasMoved = false;
     // A member that finds nothing to take sits out the rest of this pass. Otherwise each move would
     // be quadratic in the member count.
-    for (let recipients = assignees; recipients.length > 0; ) {
+    for (let recipients = assignees; recipients.length > 0;) {
       recipients = recipients
         .toSorted((a, b) => a.load - b.load)
         .filter((assignee) => moveOnePartition(assignee, search));

@@ -72,7 +72,7 @@ export class PackedMap {
    * throughout is yielded once, possibly with an earlier value.
    */
   *entriesAfter(start: Buffer): Generator<readonly [key: Buffer, value: Buffer]> {
-    for (let last = start; ; ) {
+    for (let last = start; ;) {
       const { index, page, at, isFound } = this.#find(last);
       const from = isFound ? entryEnd(page.bytes, at) : at;
       const next = this.#pages[index + 1];

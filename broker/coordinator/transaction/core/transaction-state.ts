@@ -20,12 +20,7 @@ import type { ProducerId } from '../../../../proto/model/ids.ts';
 import type { ProducerEpoch } from '../../../../proto/model/offset.ts';
 
 export type TransactionPhase =
-  | 'empty'
-  | 'open'
-  | 'committing'
-  | 'aborting'
-  | 'committed'
-  | 'aborted';
+  'empty' | 'open' | 'committing' | 'aborting' | 'committed' | 'aborted';
 
 export interface ProducerIdentity {
   readonly producerId: ProducerId;

@@ -65,9 +65,7 @@ export interface SessionChange {
 }
 
 export type SessionError =
-  | 'FETCH_SESSION_ID_NOT_FOUND'
-  | 'INVALID_FETCH_SESSION_EPOCH'
-  | 'FETCH_SESSION_TOPIC_ID_ERROR';
+  'FETCH_SESSION_ID_NOT_FOUND' | 'INVALID_FETCH_SESSION_EPOCH' | 'FETCH_SESSION_TOPIC_ID_ERROR';
 
 export function isFullFetch({ sessionEpoch }: SessionRequest): boolean {
   return sessionEpoch === fetchEpochs.open || sessionEpoch === fetchEpochs.sessionless;

@@ -92,7 +92,7 @@ export class RequestFrames {
   #scan(chunk: Buffer): number {
     if (chunk.length < largeChunkBytes) this.#partialChunks++;
     let at = 0;
-    for (let messages = 0; at < chunk.length && messages < maxParsedMessages; ) {
+    for (let messages = 0; at < chunk.length && messages < maxParsedMessages;) {
       if (this.#headerBytesRead < frameHeaderBytes) {
         if (this.#headerBytesRead === 0) this.#isCompressed = chunk.readUInt8(at) === 1;
         else this.#remainingBytes = this.#remainingBytes * 256 + chunk.readUInt8(at);

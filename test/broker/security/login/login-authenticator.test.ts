@@ -1,7 +1,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { OAuth2Server } from 'oauth2-mock-server';
 import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createAccessControl } from '../../../../broker/security/access-setup.ts';
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
@@ -11,6 +10,7 @@ import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
+import { IdentityProvider } from './identity-provider.ts';
 import {
   isServed,
   type LoginNode,
@@ -21,25 +21,21 @@ import {
 } from './login-node.ts';
 
 const issuer = 'https://issuer.example';
-let provider: OAuth2Server;
-let port = 0;
+const [port = 0] = await freePorts(1);
+let provider: IdentityProvider;
 let node: LoginNode;
 
 /** Starts the provider with a new key and none of its old ones. */
 async function startProvider(): Promise<void> {
-  provider = new OAuth2Server();
-  await provider.issuer.keys.generate('ES256');
-  await provider.start(port, '127.0.0.1');
-  ({ port } = provider.address());
+  provider = new IdentityProvider();
+  await provider.addKey();
+  await provider.start(port);
 }
 
 function issue(claims: object = {}, expiresIn = 600): Promise<string> {
-  return provider.issuer.buildToken({
-    kid: provider.issuer.keys.toJSON().at(-1)?.kid,
-    expiresIn,
-    scopesOrTransform: (_header, payload) =>
-      void Object.assign(payload, { iss: issuer, aud: 'highwater', sub: 'shop' }, claims),
-  });
+  const iat = Math.floor(Date.now() / 1_000);
+  const times = { iat, nbf: iat - 10, exp: iat + expiresIn };
+  return provider.sign({ ...times, iss: issuer, aud: 'highwater', sub: 'shop', ...claims });
 }
 
 const signIn = (kafka: KafkaTestClient, token: string) =>
@@ -232,21 +228,21 @@ describe('OIDC tokens', () => {
   it('stop working when the provider replaces their key but keeps its ID', {
     tags: 'slow',
   }, async () => {
-    await provider.issuer.keys.generate('ES256', { kid: 'reused' });
+    await provider.addKey('reused');
     const token = await issue();
     expect(await statusOf(token)).toBe(200);
-    await provider.issuer.keys.generate('ES256', { kid: 'reused' });
+    await provider.addKey('reused');
     node.runtime.reload();
     await expect.poll(() => statusOf(token)).toBe(401);
   });
 
   it('follow key rotation, and outlast an outage of the provider', { tags: 'slow' }, async () => {
-    await provider.issuer.keys.generate('ES256');
+    await provider.addKey();
     using kafka = await node.connectKafka();
     expect((await signIn(kafka, await issue())).errorCode).toBe(0);
 
     const ofKnownKey = await issue({ sub: 'other' });
-    await provider.issuer.keys.generate('ES256');
+    await provider.addKey();
     const ofUnknownKey = await issue();
     await provider.stop();
     using retrying = await node.connectKafka();

@@ -53,7 +53,7 @@ export interface DecodedBatch {
 /** Decodes consecutive batches and their records. */
 export function decodeBatches(bytes: Buffer): DecodedBatch[] {
   const found: DecodedBatch[] = [];
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const header = readBatchHeader(bytes, at);
     if (header.kind !== 'batch') throw new Error(`no batch at ${at}`);
     const cursor = openBatch(bytes, header);

@@ -51,7 +51,7 @@ async function compact(
 
 async function readAll(): Promise<DecodedBatch[]> {
   const found: DecodedBatch[] = [];
-  for (let from = log.logStartOffset; from < log.logEndOffset; ) {
+  for (let from = log.logStartOffset; from < log.logEndOffset;) {
     const request = { from, maxBytes: 1000, upTo: log.logEndOffset };
     const read = await world.run(Promise.resolve(log.read(request)));
     expect(read.endOffset).toBeGreaterThan(from);

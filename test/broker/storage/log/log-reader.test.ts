@@ -269,7 +269,7 @@ describe('LogReader read-ahead', () => {
         if (kind === 'read') readBytes += bytes;
         return false;
       }, failWith('EIO'));
-      for (let from = 0; from < 12; )
+      for (let from = 0; from < 12;)
         from = (await readAndSettle(world, from, limit * largePayload)).endOffset;
       expect(readBytes).toBe(12 * batchAt(0).length);
     },

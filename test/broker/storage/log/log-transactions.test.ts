@@ -58,7 +58,7 @@ async function readCommitted(): Promise<string> {
   const { transactions, logStartOffset } = world.log();
   const upTo = transactions.lastStableOffset ?? logStartOffset;
   const values = [];
-  for (let from = logStartOffset; from < upTo; ) {
+  for (let from = logStartOffset; from < upTo;) {
     const read = await world.run(
       Promise.resolve(transactions.read({ from, upTo, maxBytes: 1000 })),
     );

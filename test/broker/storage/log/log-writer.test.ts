@@ -39,7 +39,7 @@ async function logWithFiveRecords(): Promise<Fixture> {
 async function readContent(world: LogWorld): Promise<Buffer> {
   const log = world.log();
   const buffers: Buffer[] = [];
-  for (let from = log.logStartOffset; from < log.logEndOffset; ) {
+  for (let from = log.logStartOffset; from < log.logEndOffset;) {
     const request = { from, maxBytes: 100_000, upTo: log.logEndOffset };
     const read = await world.run(Promise.resolve(log.read(request)));
     buffers.push(...read.buffers);

@@ -84,7 +84,7 @@ describe('log reads with pooled buffers', () => {
     const world = await manyBatches(40, 3000);
     const kept = await world.run(read(world, 0, 13_000));
     const memory = new Set<unknown>();
-    for (let from: Offset = offset(4); from < 40; ) {
+    for (let from: Offset = offset(4); from < 40;) {
       const found = await world.run(read(world, from, 13_000));
       expectBatches(found, from);
       memory.add(found.buffers[0]?.buffer);
@@ -107,7 +107,7 @@ describe('log reads with pooled buffers', () => {
   it('return intact batches for any maxBytes', { tags: 'slow' }, async () => {
     const world = await manyBatches(30, 100_000);
     for (const maxBytes of [1, 262_144, 262_145, 600_000, 1_048_576, 2_500_000]) {
-      for (let from: Offset = offset(0); from < 30; ) {
+      for (let from: Offset = offset(0); from < 30;) {
         const found = await world.run(read(world, from, maxBytes));
         expect(found.bytes).toBeGreaterThan(0);
         expect(found.endOffset).toBeLessThanOrEqual(30);

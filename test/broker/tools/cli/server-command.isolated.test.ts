@@ -141,9 +141,10 @@ async function startAndStop({ log = '/dev/null', preload = '', stallMs = 10_000 
     'disk-stall-ms': String(stallMs),
   };
   const flags = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, value]);
-  await writeFile(join(root, 'preload.cjs'), preload);
+  const preloadPath = join(root, 'preload.cjs');
+  await writeFile(preloadPath, preload);
   const logFile = openSync(log, 'w');
-  const node = spawn(process.execPath, ['-r', './preload.cjs', builtCommand, 'server', ...flags], {
+  const node = spawn(process.execPath, ['-r', preloadPath, builtCommand, 'server', ...flags], {
     cwd: root,
     stdio: ['ignore', 'ignore', logFile],
   });

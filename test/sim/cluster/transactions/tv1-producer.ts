@@ -45,7 +45,7 @@ export class Tv1Producer {
 
   /** After any failure it starts a new epoch, as Kafka's clients do. */
   async run(): Promise<void> {
-    for (let isReady = false; this.#stage.phase === 'running'; ) {
+    for (let isReady = false; this.#stage.phase === 'running';) {
       isReady = await (isReady ? this.#transact() : this.#init());
       if (this.#random.below(2) === 0) await this.#stage.pause(this.#random);
     }
