@@ -263,7 +263,7 @@ describe.skipIf(browserPath === undefined)(
 
     it('runs one lesson at a time, and leaves nothing behind when it is cancelled', async () => {
       const page = await open(`${dev.consoleUrl}/#/lessons/failover`);
-      await page.getByLabel('Failure').selectOption('freeze');
+      await page.getByRole('combobox', { name: 'Failure' }).selectOption('freeze');
       await page.getByLabel('Session timeout').selectOption('5000');
       await page.getByRole('button', { name: /^Run/ }).click();
       await page.getByText('is frozen with SIGSTOP').waitFor({ timeout: 60_000 });
