@@ -30,7 +30,7 @@ async function runClient<Result>(...args: string[]): Promise<Result[]> {
 
 it("all of Sentry's topic definitions are created and read back unchanged", async () => {
   const topics = await runClient<RoundTrip>('sentry');
-  expect(topics).toHaveLength(76);
+  expect(topics).toHaveLength(77);
   for (const { name, given, read } of topics) expect(read, name).toEqual(given);
 });
 
