@@ -18,7 +18,11 @@ for program in sh env cat sleep flock; do cp -L "$(type -P "$program")" "$root/u
 libraries=$(ldd "$root"/usr/bin/* | grep -oE '\s/[^ ]+' | sort -u)
 # Native modules also link to these parts of the C library.
 libc=$(dirname "$(grep -m 1 -oE '/.*/libc\.so.*' <<<"$libraries")")
-for library in $libraries "$libc"/lib{rt.so.1,dl.so.2,pthread.so.0,util.so.1}; do install -D "$library" "$root$library"; done
+for library in $libraries "$libc"/lib{rt.so.1,dl.so.2,pthread.so.0,util.so.1}; do
+  # The image has no ld.so.cache, so only the loader itself may be outside the C library's directory.
+  [[ $library == */ld-* ]] && target=$library || target=$libc/${library##*/}
+  install -D "$library" "$root$target"
+done
 echo 'node:x:1000:1000::/tmp:/bin/sh' >"$root/etc/passwd"
 echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
 
