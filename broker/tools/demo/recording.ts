@@ -4,18 +4,20 @@ import { formatCount } from './wording.ts';
 
 /** Of the samples of one state within this time, only the last is kept. */
 const sampleWindowMs = 40;
+/** How late a node's report may arrive, and still be matched with the samples of its moment. */
+const maxLatenessMs = 5_000;
 /** Bounds the memory of a lesson that hangs. Only the verdict is recorded beyond it. */
 const maxFacts = 100_000;
 
 export class Recording {
   readonly #facts: Fact[] = [];
-  readonly #pendingSamples = new Map<string, Fact>();
+  /** The recent samples of each state, oldest first, whether or not they were kept. */
+  readonly #samples = new Map<string, Fact[]>();
+  /** The recent times at which samples were kept. */
+  #moments: number[] = [];
   readonly #now: () => number;
   readonly #startMs: number;
   readonly #onFact: (fact: Fact) => void;
-  /** The time of the last kept sample of each state. */
-  readonly #sampledMs = new Map<string, number>();
-  #keptMs = -Infinity;
   #flushTimer: NodeJS.Timeout | undefined;
 
   /** `now` is a monotonic clock in milliseconds. */
@@ -54,22 +56,27 @@ export class Recording {
 
   /** Adds a fact that a later sample with the same key may replace, because it changes often. */
   sample(key: string, fact: Fact): void {
-    // It has taken longer to arrive than a later event, whose picture it belongs to.
-    if (fact.atMs <= this.#keptMs) return this.#keep(key, fact, fact.atMs);
-    this.#pendingSamples.set(key, fact);
-    this.#flushTimer ??= setTimeout(() => this.keepSamples(), sampleWindowMs).unref();
+    const samples = this.#samples.get(key) ?? [];
+    samples.push(fact);
+    this.#samples.set(key, samples);
+    // It has taken longer to arrive than these moments, whose pictures it belongs to.
+    for (const atMs of this.#moments) if (atMs >= fact.atMs) this.add({ ...fact, atMs });
+    this.#flushTimer ??= setTimeout(() => this.#endWindow(), sampleWindowMs).unref();
   }
 
   /**
-   * Keeps the latest samples as the state at `atMs`, a moment at which a replay can stop. They get
+   * Keeps the samples that were the latest at `atMs`, a moment at which a replay can stop. They get
    * the same time, so that no moment mixes new samples of one node with old ones of another.
+   * The moment may be in the past, because a node's events take time to arrive.
    */
   keepSamples(atMs = this.elapsedMs): void {
-    clearTimeout(this.#flushTimer);
-    this.#flushTimer = undefined;
-    this.#keptMs = Math.max(this.#keptMs, atMs);
-    for (const [key, fact] of this.#pendingSamples) this.#keep(key, fact, atMs);
-    this.#pendingSamples.clear();
+    const previousMs = Math.max(...this.#moments.filter((momentMs) => momentMs <= atMs));
+    if (previousMs === atMs) return;
+    this.#moments.push(atMs);
+    for (const samples of this.#samples.values()) {
+      const latest = samples.findLast((sample) => sample.atMs <= atMs);
+      if (latest !== undefined && latest.atMs > previousMs) this.add({ ...latest, atMs });
+    }
   }
 
   /** Starts or continues a plot over time, and returns a function that adds a point to it. */
@@ -89,10 +96,15 @@ export class Recording {
     this.add({ kind: 'figure', atMs: this.elapsedMs, name, value: text });
   }
 
-  /** Never dates a sample before the previous one, which may have been kept with a later time. */
-  #keep(key: string, fact: Fact, momentMs: number): void {
-    const atMs = Math.max(momentMs, fact.atMs, this.#sampledMs.get(key) ?? 0);
-    this.#sampledMs.set(key, atMs);
-    this.add({ ...fact, atMs });
+  #endWindow(): void {
+    this.#flushTimer = undefined;
+    this.keepSamples();
+    const oldestMs = this.elapsedMs - maxLatenessMs;
+    this.#moments = this.#moments.filter((atMs) => atMs >= oldestMs);
+    for (const [key, samples] of this.#samples) {
+      const recent = samples.filter(({ atMs }) => atMs >= oldestMs);
+      if (recent.length > 0) this.#samples.set(key, recent);
+      else this.#samples.delete(key);
+    }
   }
 }

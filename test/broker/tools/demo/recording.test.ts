@@ -32,6 +32,32 @@ describe('samples in a recording', () => {
     recording.keepSamples(5);
     for (const atMs of [4, 6, 7]) sample('leader', atMs);
     recording.keepSamples(9);
-    expect(kept()).toEqual(['4: leader as of 4', '9: leader as of 7']);
+    expect(kept()).toEqual(['5: leader as of 4', '9: leader as of 7']);
+  });
+
+  it('describe the moment of an event that arrives after newer samples', () => {
+    const { recording, sample, kept } = recordingWithSamples();
+    sample('leader', 2);
+    sample('producer', 3);
+    sample('leader', 6);
+    recording.keepSamples(5);
+    expect(kept()).toEqual(['5: leader as of 2', '5: producer as of 3']);
+  });
+
+  it('describe the moment of an event that arrives after a later moment was kept', () => {
+    const { recording, sample, kept } = recordingWithSamples();
+    sample('leader', 1);
+    sample('producer', 3);
+    recording.keepSamples(9);
+    recording.keepSamples(5);
+    sample('leader', 2);
+    expect(kept().toSorted()).toEqual([
+      '5: leader as of 1',
+      '5: leader as of 2',
+      '5: producer as of 3',
+      '9: leader as of 1',
+      '9: leader as of 2',
+      '9: producer as of 3',
+    ]);
   });
 });
