@@ -7,6 +7,7 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
+import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import type { LogFailure } from '../storage/log/partition-log.ts';
 import type { ControllerChannel } from './controller-channel.ts';
 import type { PartitionEvent } from './core/effects.ts';
@@ -28,6 +29,9 @@ const timerMs = 25;
 /** Visiting many replicas is slow. The next round waits this multiple of the last one's duration. */
 const pauseFactor = 8;
 const maxTimerMs = 400;
+/** A round may yield after this many replicas, so a short one never waits behind other work. */
+const replicasPerSlice = 100;
+const estimatedSliceMicros = 500;
 
 export class ReplicaRuntime implements ReplicaNode {
   readonly clock: Clock;
@@ -119,10 +123,25 @@ export class ReplicaRuntime implements ReplicaNode {
     // Cap the elapsed time, so that a stall of this process is not counted as lag (rule B3.6).
     const ableToServeMs = Math.min(nowMs - this.#lastTimerMs, 2 * this.#waitMs);
     this.#lastTimerMs = nowMs;
-    for (const replica of this.#timed) {
+    this.#visit([...this.#timed], 0, ableToServeMs);
+  }
+
+  /** When a broker dies, thousands of replicas propose an ISR change in one round. Raft cannot wait for that. */
+  #visit(replicas: readonly PartitionDriver[], from: number, ableToServeMs: number): void {
+    const nowMs = this.clock.now();
+    const to = from + replicasPerSlice;
+    for (const replica of replicas.slice(from, to)) {
       if (!replica.onTimer(nowMs, ableToServeMs)) this.#timed.delete(replica);
     }
-    const pauseMs = pauseFactor * (this.clock.now() - nowMs);
+    if (to >= replicas.length) return this.#endRound();
+    const lane = schedulerOf(this.clock).background;
+    const visitRest = (): void => this.#visit(replicas, to, ableToServeMs);
+    if (lane.mustYield(estimatedSliceMicros)) lane.soon(visitRest);
+    else visitRest();
+  }
+
+  #endRound(): void {
+    const pauseMs = pauseFactor * (this.clock.now() - this.#lastTimerMs);
     this.#waitMs = Math.min(Math.max(timerMs, pauseMs), maxTimerMs);
     this.#isTimerArmed = this.#timed.size > 0;
     if (this.#isTimerArmed) this.#armTimer();

@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import type { PartitionEvent } from '../../../broker/replication/core/effects.ts';
 import { ReplicaRuntime } from '../../../broker/replication/replica-runtime.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
@@ -8,41 +8,58 @@ import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { createManager } from './support/manager-fixture.ts';
 
+/** Replicas that need the timer, each of whose steps takes `stepMs`. */
+async function timedReplicas(count: number, stepMs: number) {
+  const { world, manager, node, lease } = await createManager();
+  const partitions = Array.from({ length: count }, (_, at) =>
+    state([2, 1, 3], { partition: partitionNumber(at) }),
+  );
+  const image = clusterOf(1, 2, 3);
+  await world.run(manager.start(image));
+  manager.apply(after(image, topicWith(...partitions)));
+  await world.run(manager.settled());
+  onTestFinished(() => void manager.stop());
+  const { clock } = world;
+  const spent = { totalMs: 0, longestCallbackMs: 0 };
+  const measured = (callback: () => void) => () => {
+    const beforeMs = spent.totalMs;
+    callback();
+    spent.longestCallbackMs = Math.max(spent.longestCallbackMs, spent.totalMs - beforeMs);
+  };
+  const runtime = new ReplicaRuntime({
+    clock: {
+      now: () => clock.now() + spent.totalMs,
+      wall: () => clock.wall(),
+      after: (ms, callback) => clock.after(ms, measured(callback)),
+      soon: (callback) => clock.soon(measured(callback)),
+    },
+    logger: silentLogger,
+    streams: node.streams,
+    controller: node.controller,
+    topicName: () => undefined,
+    checkLease: () => undefined,
+    onFailure: (error) => {
+      throw error;
+    },
+  });
+  lease.check = () => (spent.totalMs += stepMs);
+  for (const driver of manager.replicas()) runtime.requestTimer(driver);
+  return { world, spent };
+}
+
 describe('the timer of ReplicaRuntime', () => {
   it('runs the periodic replica timer less often when a pass over all replicas is slow', async () => {
-    const { world, manager, node, lease } = await createManager();
-    const partitions = Array.from({ length: 20 }, (_, at) =>
-      state([2, 1, 3], { partition: partitionNumber(at) }),
-    );
-    const image = clusterOf(1, 2, 3);
-    await world.run(manager.start(image));
-    manager.apply(after(image, topicWith(...partitions)));
-    await world.run(manager.settled());
-    const { clock } = world;
-    let spentMs = 0;
-    const runtime = new ReplicaRuntime({
-      clock: {
-        now: () => clock.now() + spentMs,
-        wall: () => clock.wall(),
-        after: (ms, callback) => clock.after(ms, callback),
-        soon: (callback) => clock.soon(callback),
-      },
-      logger: silentLogger,
-      streams: node.streams,
-      controller: node.controller,
-      topicName: () => undefined,
-      checkLease: () => undefined,
-      onFailure: (error) => {
-        throw error;
-      },
-    });
-    // Each step takes two milliseconds.
-    lease.check = () => (spentMs += 2);
-    for (const driver of manager.replicas()) runtime.requestTimer(driver);
+    const { world, spent } = await timedReplicas(20, 2);
     await world.time.advance(1_000);
-    expect(spentMs).toBeGreaterThan(100);
-    expect(spentMs).toBeLessThan(300);
-    manager.stop();
+    expect(spent.totalMs).toBeGreaterThan(100);
+    expect(spent.totalMs).toBeLessThan(300);
+  });
+
+  it('lets other work run during a pass over many replicas, and still visits them all', async () => {
+    const { world, spent } = await timedReplicas(1_000, 0.125);
+    await world.time.advance(1_000);
+    expect(spent.totalMs).toBeGreaterThanOrEqual(250);
+    expect(spent.longestCallbackMs).toBeLessThan(50);
   });
 });
 
