@@ -315,6 +315,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectForeignBlockNotServedMeanwhile(),
     (module) => module.expectForeignBlockSpliced(),
     (module) => module.expectBatchAfterForeignBlockKept(),
+    (module) => module.expectPartlyCommittedTailRestored(),
   ]),
   {
     name: 'lost-logs',

@@ -163,7 +163,7 @@ export interface Reply {
 /**
  * Why a range is still damaged:
  * - `not-on-leader`: the leader has deleted it or never had it, so this log is of no use from there on.
- * - `uncommitted`: no replica knows that it was committed.
+ * - `uncommitted`: no replica knows that it was committed, or its end if only a replacement could repair it.
  * - `unusable`: a replica has it, but that copy cannot be spliced, and no replacement succeeded.
  * - `unreachable`: a replica that may have it has not responded.
  * - `lost`: it was committed, and no replica has it.

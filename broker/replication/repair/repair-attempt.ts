@@ -21,6 +21,7 @@ import {
   hasAllRecords,
   judgeFirstBlock,
   maySplice,
+  type Obstacle,
   type Reply,
   trimCopy,
   type UnrepairedRange,
@@ -91,9 +92,7 @@ export class RepairAttempt {
     for (const range of (await this.#survey(suspected)).toReversed()) {
       const rest = await this.#repairRange(range);
       if (rest === undefined) continue;
-      unrepaired.unshift(
-        (await this.#leadsNowhere(rest)) ? { ...rest, obstacle: 'not-on-leader' } : rest,
-      );
+      unrepaired.unshift({ ...rest, obstacle: await this.#finalObstacle(rest) });
       this.#completeFrom = Math.max(this.#completeFrom, rest.to);
     }
     if (this.#isCompacted && !wasCompacted) return this.run(suspected);
@@ -141,14 +140,35 @@ export class RepairAttempt {
     return ranges;
   }
 
+  /** A copy that cannot be spliced is of use only if a replacement can succeed. */
+  async #finalObstacle(range: UnrepairedRange): Promise<Obstacle> {
+    if (range.obstacle !== 'unusable') return range.obstacle;
+    if (await this.#leadsNowhere(range)) return 'not-on-leader';
+    return (await this.#endsUncommitted(range)) ? 'uncommitted' : 'unusable';
+  }
+
+  /** Whether no replica has the range's last offset, or knows that it was committed. */
+  async #endsUncommitted({ from, to }: DamagedRange): Promise<boolean> {
+    if (to <= Math.max(from, this.#log.highWatermark)) return false;
+    const last = { from: offset(to - 1), to };
+    const replies = new Map<NodeId, CopyReply>();
+    for (const source of this.#peers.nodes) await this.#fetch(source, last, 1, replies);
+    return this.#obstacleAt(last.from, replies) === 'uncommitted';
+  }
+
+  #obstacleAt(from: Offset, replies: ReadonlyMap<NodeId, CopyReply>): Obstacle {
+    const local = { highWatermark: this.#log.highWatermark, leader: this.#peers.leader };
+    return findObstacle(from, local, replies);
+  }
+
   /**
    * Whether the leader lacks the end of the range's segment, so that no replacement can succeed. That
    * end may be uncommitted, or be misplaced batches that recovery took for the rest of the log.
    */
-  async #leadsNowhere({ segment, obstacle }: UnrepairedRange): Promise<boolean> {
+  async #leadsNowhere({ segment }: DamagedRange): Promise<boolean> {
     const { leader, nodes } = this.#peers;
     const source = nodes.find((node) => node === leader);
-    if (source === undefined || obstacle !== 'unusable' || !this.#log.awaitsBatches) return false;
+    if (source === undefined || !this.#log.awaitsBatches) return false;
     const from = offset(Math.max(0, segment.endOffset - 1));
     const replies = new Map<NodeId, CopyReply>();
     await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
@@ -194,10 +214,7 @@ export class RepairAttempt {
     while (range.from < range.to) {
       const replies = new Map<NodeId, CopyReply>();
       const copy = await this.#splicePiece(range, replies);
-      if (copy === undefined) {
-        const local = { highWatermark: this.#log.highWatermark, leader: this.#peers.leader };
-        return { ...range, obstacle: findObstacle(range.from, local, replies) };
-      }
+      if (copy === undefined) return { ...range, obstacle: this.#obstacleAt(range.from, replies) };
       range = { ...range, from: copy.to, position: range.position + copy.bytes.length };
     }
     return undefined;

@@ -263,4 +263,11 @@ export const batchRepairMutants: readonly Mutant[] = [
     "isOutOfService || obstacle === 'uncommitted'",
     'isOutOfService',
   ),
+  mutant(
+    'await-impossible-replacement',
+    'A leader waits for a replacement that ends with an uncommitted record, which only it had.',
+    'broker/replication/repair/repair-attempt.ts',
+    'await this.#endsUncommitted(range)',
+    'false',
+  ),
 ];

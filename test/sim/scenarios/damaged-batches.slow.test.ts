@@ -27,6 +27,7 @@ import {
   expectOldSegmentReplaced,
   expectOutdatedLogKept,
   expectOverlappingBlockReplaced,
+  expectPartlyCommittedTailRestored,
   expectRecovery,
   expectRollbackRevivesNothing,
   expectScatteredDamageRepaired,
@@ -228,6 +229,11 @@ describe('a damaged replica', () => {
   );
 
   it('drops a damaged tail that was never committed', expectUncommittedTailDropped);
+
+  it(
+    'gets back the committed part of a compacted tail whose end was never committed',
+    expectPartlyCommittedTailRestored,
+  );
 
   it('is truncated and copied again at feature level 1', async () => {
     const scene = await withBatches({}, 1);

@@ -463,6 +463,27 @@ export async function expectUncommittedTailDropped(): Promise<void> {
   await expectRecovery(scene);
 }
 
+/**
+ * A leader's compacted log loses its end: a committed transaction, which cannot be spliced, and a batch
+ * that no follower has, so that none can replace the segment.
+ */
+export async function expectPartlyCommittedTailRestored(): Promise<void> {
+  const scene = await startDamageScene({ t: { 'cleanup.policy': 'compact' } });
+  const [leader, ...followers] = scene.brokers;
+  await scene.send('t', record('first', 5_000));
+  await scene.transact('t', 'commit', record('committed'));
+  await scene.time.advance(1_000);
+  for (const node of followers) node.kill();
+  const unreplicated = { topic: 't', ...record('unreplicated') };
+  await scene.run(scene.client.producer({ acks: 'leader' }).send(unreplicated));
+  await scene.time.advance(20_000);
+  leader.kill();
+  const [, lost] = scene.batches(leader, 't');
+  ok(lost !== undefined);
+  truncateFile(leader.disk, lost.path, lost.header.at);
+  await expectRecovery(scene);
+}
+
 /** Restarts the brokers, so that no batch is served from memory. */
 export async function emptyCaches(scene: DamageScene): Promise<void> {
   await scene.stopBrokers();
