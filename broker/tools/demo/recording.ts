@@ -18,7 +18,7 @@ export class Recording {
   readonly #now: () => number;
   readonly #startMs: number;
   readonly #onFact: (fact: Fact) => void;
-  #flushTimer: NodeJS.Timeout | undefined;
+  #isWindowOpen = false;
 
   /** `now` is a monotonic clock in milliseconds. */
   constructor(now: () => number, onFact: (fact: Fact) => void = () => undefined) {
@@ -61,7 +61,9 @@ export class Recording {
     this.#samples.set(key, samples);
     // It has taken longer to arrive than these moments, whose pictures it belongs to.
     for (const atMs of this.#moments) if (atMs >= fact.atMs) this.add({ ...fact, atMs });
-    this.#flushTimer ??= setTimeout(() => this.#endWindow(), sampleWindowMs).unref();
+    if (this.#isWindowOpen) return;
+    this.#isWindowOpen = true;
+    setTimeout(() => this.#endWindow(), sampleWindowMs).unref();
   }
 
   /**
@@ -97,7 +99,7 @@ export class Recording {
   }
 
   #endWindow(): void {
-    this.#flushTimer = undefined;
+    this.#isWindowOpen = false;
     this.keepSamples();
     const oldestMs = this.elapsedMs - maxLatenessMs;
     this.#moments = this.#moments.filter((atMs) => atMs >= oldestMs);
