@@ -132,6 +132,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   #additions: Additions | undefined;
   readonly #transfers = new TransferTracker();
   #deletionsPausedAtMs = -Infinity;
+  #logStartMovedAtMs = -Infinity;
 
   /**
    * Opens a replica over `log`. It has no role until it is given metadata. `onUnhealthy` is called,
@@ -447,6 +448,9 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   /** Applies the topic's retention, which never passes the last stable offset. */
   async applyRetention(): Promise<void> {
+    // Only frequent passes can outrun a follower, and only they are soon repeated.
+    const isFrequent = this.nowMs < this.#logStartMovedAtMs + joinWindowMs;
+    if (isFrequent && this.#remainingPauseMs() > 0) return;
     if ((await this.log.applyRetention(this.queueHold)) > this.state.log.start)
       this.#onLogStartMoved();
   }
@@ -628,16 +632,22 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   /**
-   * Briefly delays a record deletion for a follower that is behind the log start offset. Continuous
-   * deletions would otherwise keep it out of the ISR forever (rule B3.4).
+   * Briefly holds the log start offset still for a follower that is behind it. Continuous deletions
+   * or retention would otherwise keep that follower out of the ISR forever (rule B3.4).
    */
-  #deletionPause(): Promise<void> | undefined {
+  #remainingPauseMs(): number {
     const { state, nowMs } = this;
     const { role } = state;
-    if (role.kind !== 'leader') return undefined;
+    if (role.kind !== 'leader') return 0;
     const mayPause = nowMs >= this.#deletionsPausedAtMs + deletionPauseIntervalMs;
     if (mayPause && isFollowerBehindLogStart(state, role)) this.#deletionsPausedAtMs = nowMs;
-    const remainingMs = this.#deletionsPausedAtMs + joinWindowMs - nowMs;
+    return this.#deletionsPausedAtMs + joinWindowMs - nowMs;
+  }
+
+  #deletionPause(): Promise<void> | undefined {
+    const { state } = this;
+    const { role } = state;
+    const remainingMs = this.#remainingPauseMs();
     if (remainingMs <= 0) return undefined;
     return new Promise((resolve, reject) => {
       this.#node.clock.after(remainingMs, () => {
@@ -654,6 +664,7 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
   }
 
   #onLogStartMoved(): void {
+    this.#logStartMovedAtMs = this.nowMs;
     this.step({ kind: 'log-start', offset: this.log.startOffset });
     this.#notifyFollowers();
     this.#notifyListeners();

@@ -6,6 +6,7 @@ import {
   listOffsetsApi,
   offsetForLeaderEpochApi,
 } from '../../../proto/kafka/messages/records.ts';
+import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import { promptResponse } from '../../support/runtime/memory-bucket.ts';
@@ -257,7 +258,7 @@ describe('uploads', () => {
     // Enough for an object of several blocks.
     const values = Array.from('abcdefgh', (letter) => letter.repeat(600_000));
     for (const value of values) await send(value);
-    const disk = cluster.node(3)?.disk;
+    const disk = cluster.node(nodeId(3))?.disk;
     if (disk !== undefined) disk.capacityBytes = disk.usedBytes + reserveBytes - 1_000_000;
     await until(() => replica(3)?.log.hasSpaceFor(1) === false);
     await send('last');
@@ -364,8 +365,8 @@ describe('a replica that lacks the uploaded records', () => {
     await sendToEach('local');
     await world.time.advance(20_000);
 
-    cluster.node(3)?.loseDisk();
-    cluster.node(3)?.start();
+    cluster.node(nodeId(3))?.loseDisk();
+    cluster.node(nodeId(3))?.start();
     await until(() => onNode(3).every((replica) => replica?.logEndOffset === 2));
     const producersOf = (node: number) => onNode(node).map((it) => it?.log.describeProducers());
     await until(() => producersOf(3).every((producers) => producers !== undefined));
@@ -375,10 +376,10 @@ describe('a replica that lacks the uploaded records', () => {
   it('waits for the bucket after an unclean election, then continues at its end', async () => {
     const scenario = await start();
     const { world, cluster, admin, run, until, replica, send, upload, read } = scenario;
-    cluster.node(3)?.kill();
+    cluster.node(nodeId(3))?.kill();
     await upload('a', 'b');
     cluster.node(2)?.kill();
-    cluster.node(3)?.start();
+    cluster.node(nodeId(3))?.start();
     cluster.bucket.behavior = () => forbidden;
     await world.time.advance(3_000);
     await run(admin.electLeader(target, { unclean: true }));
@@ -465,10 +466,10 @@ describe('turning tiering off', () => {
 
   it('lets the winner of an unclean election lead without the bucket', async () => {
     const { world, cluster, admin, run, until, replica, send, upload } = await start();
-    cluster.node(3)?.kill();
+    cluster.node(nodeId(3))?.kill();
     await upload('a');
     cluster.node(2)?.kill();
-    cluster.node(3)?.start();
+    cluster.node(nodeId(3))?.start();
     cluster.bucket.behavior = () => forbidden;
     await world.time.advance(3_000);
     await run(admin.electLeader(target, { unclean: true }));
@@ -499,5 +500,28 @@ describe('tiering settings', () => {
     const { world, client } = await startCluster(['broker,controller'], 1_000);
     const creating = client.admin.createTopic({ name: 't', config: tiered });
     await expect(world.time.complete(creating, 30_000)).rejects.toThrow('--remote-storage');
+  });
+});
+
+describe('a distant follower of a tiered topic', () => {
+  it('rejoins the ISR although local retention moves the log start within each round trip', async () => {
+    const { world, cluster, client, until, replica } = await start([2, 3], {
+      ...tiered,
+      'segment.bytes': '4096',
+    });
+    const producer = client.producer();
+    let isWriting = true;
+    const write = (): void => {
+      if (!isWriting) return;
+      void producer.send({ topic: 't', value: 'x'.repeat(2_000) });
+      world.time.clock.after(20, write);
+    };
+    write();
+    cluster.node(nodeId(3))?.kill();
+    await until(() => (replica(2)?.localStartOffset ?? 0) > 20);
+    world.network.setDelay(nodeId(2), nodeId(3), { latencyMs: 200, jitterMs: 0 });
+    cluster.node(nodeId(3))?.start();
+    expect(await world.time.runUntil(() => replica(2)?.isrSize === 2, 15_000)).toBe(true);
+    isWriting = false;
   });
 });
