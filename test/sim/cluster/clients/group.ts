@@ -133,7 +133,8 @@ export class SimGroup {
       });
       for await (const record of consumer) {
         this.#onRecord(host, record);
-        if (random.below(4) === 0) await this.#commit(consumer, record);
+        // Across regions a commit takes 240 ms, so frequent ones would outlast the time to catch up.
+        if (random.below(this.#isSettling ? 40 : 4) === 0) await this.#commit(consumer, record);
       }
     } catch (caught) {
       world.reach(`group member ${HighwaterError.from(caught).code}`);
