@@ -27,6 +27,8 @@ describe('a log with many segments', () => {
   it('keeps few indexes in memory and reloads the others without scanning', {
     tags: 'slow',
   }, async () => {
+    // Test files share a process, so earlier ones may have left indexes behind.
+    const indexesBefore = liveCount(SparseIndex);
     const world = await longLog();
     const reads = world.disk.countOf('read');
     for (let at = 0; at < segmentCount; at++) {
@@ -35,7 +37,7 @@ describe('a log with many segments', () => {
       expect(found.endOffset).toBe(2 * at + 2);
     }
     expect(world.disk.countOf('read') - reads).toBeLessThanOrEqual(segmentCount);
-    expect(liveCount(SparseIndex)).toBeLessThan(100);
+    expect(liveCount(SparseIndex) - indexesBefore).toBeLessThan(100);
   });
 
   it('stats its files concurrently when it loads', async () => {
