@@ -192,6 +192,20 @@ async function browseConsole({ world, cluster, client, run, running }: Scenario)
   expect(feed).toContain('"name":"t"');
 }
 
+/** The replicas' timer runs while all these writes wait for the disk. */
+async function writeWidely({ cluster, client, run }: Scenario): Promise<void> {
+  const partitions = 250;
+  await run(client.admin.createTopic({ name: 'wide', partitions }));
+  cluster.node(1)?.slowDown(200);
+  const records = Array.from({ length: partitions }, (_, partition) => ({
+    topic: 'wide',
+    partition,
+    value: 'v',
+  }));
+  expect((await run(client.producer().sendBatch(records))).count).toBe(partitions);
+  cluster.node(1)?.slowDown(0);
+}
+
 async function restart({ world, cluster, client, run }: Scenario): Promise<void> {
   cluster.node(1)?.restart();
   await world.time.advance(10_000);
@@ -210,4 +224,5 @@ export async function usePreemptedNode(seed: number): Promise<void> {
   await changeTopicDefaults(scenario);
   await browseConsole(scenario);
   await restart(scenario);
+  await writeWidely(scenario);
 }
