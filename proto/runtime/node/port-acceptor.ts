@@ -158,7 +158,7 @@ export class PortAcceptor {
 
   #route(socket: Socket, isHttp2: boolean): void {
     if (this.#isStopping || socket.destroyed) socket.destroy();
-    else if (isHttp2) this.#options.onHttp2(socket);
+    else if (isHttp2) this.#options.onHttp2(joinBufferedChunks(socket));
     else this.#options.onOtherProtocol(socket);
   }
 
@@ -204,4 +204,16 @@ export function resetSocket(socket: Socket): void {
 
 function isMutual(tls: ServerTls | undefined): boolean {
   return tls?.clientCa !== undefined;
+}
+
+/**
+ * Node 26 gives a new HTTP/2 session the socket's buffered chunks one by one. If one of them ends the
+ * session, it throws an uncaught exception at the next, so a client could crash the node.
+ * This can go once `server-floods.test.ts` passes without it.
+ */
+function joinBufferedChunks(socket: Socket): Socket {
+  // Reading here instead would leave the socket stopped, if its buffer is full.
+  const read = socket.read.bind(socket);
+  socket.read = (size): unknown => read(size ?? (socket.readableLength || undefined));
+  return socket;
 }

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { constants } from 'node:http2';
 import { connect, type Socket } from 'node:net';
+import { setImmediate } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { limits } from '../../../../proto/model/limits.ts';
@@ -53,6 +54,28 @@ function sendBytewise(port: number, first: Buffer, count: number): Socket {
   );
   return socket;
 }
+
+describe('GrpcServer under a flood of connections', () => {
+  it('survives those whose first frames end the session while more bytes are waiting', async () => {
+    const { port, expectOthersServed } = await start(pausesAtOnce);
+    const protocolError = Buffer.of(0, 0, 0, 0, 0, 0, 0, constants.NGHTTP2_PROTOCOL_ERROR);
+    const goAway = h2Frame({ type: frameTypes.goaway, stream: 0 }, protocolError);
+    const padding = Buffer.alloc(KiB);
+    const sockets = Array.from({ length: 20 }, () =>
+      connect({ port, host: '127.0.0.1', noDelay: true }).on('error', () => {}),
+    );
+    // All are accepted before they write, so that their openings wait for each other.
+    await expectOthersServed();
+    const closed = sockets.map((socket) => new Promise((done) => socket.once('close', done)));
+    for (const socket of sockets) socket.resume().write(Buffer.concat([preface, goAway, padding]));
+    // The server reads those bytes in the meantime, so the next ones are another chunk.
+    await setImmediate();
+    await setImmediate();
+    for (const socket of sockets) socket.write(padding);
+    await Promise.all(closed);
+    await expectOthersServed();
+  });
+});
 
 describe('GrpcServer under a flood of tiny messages', () => {
   it('parses only a few messages ahead of the handler', async () => {
