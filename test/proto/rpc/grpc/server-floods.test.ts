@@ -49,9 +49,9 @@ function sendBytewise(port: number, first: Buffer, count: number): Socket {
   const headers = { type: frameTypes.headers, stream: 1, flags: endHeaders };
   const byte = data(Buffer.of(0));
   const rest = Buffer.alloc(count * byte.length, byte);
-  socket.write(
-    Buffer.concat([preface, h2Frame(headers, headerBlock(chat.path)), data(first), rest]),
-  );
+  const call = Buffer.concat([h2Frame(headers, headerBlock(chat.path)), data(first), rest]);
+  // The preface goes alone, because a large opening would wait for a tick of its own.
+  socket.once('data', () => socket.write(call)).write(preface);
   return socket;
 }
 
