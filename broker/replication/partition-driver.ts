@@ -448,7 +448,8 @@ export class PartitionDriver implements Partition, Replica, ReplicaLogListener {
 
   /** Applies the topic's retention, which never passes the last stable offset. */
   async applyRetention(): Promise<void> {
-    // Only frequent passes can outrun a follower, and only they are soon repeated.
+    // Skip this pass only if the log start moved recently. Infrequent passes leave a follower time
+    // to catch up, and skipping one would delay retention by a whole check interval.
     const isFrequent = this.nowMs < this.#logStartMovedAtMs + joinWindowMs;
     if (isFrequent && this.#remainingPauseMs() > 0) return;
     if ((await this.log.applyRetention(this.queueHold)) > this.state.log.start)

@@ -126,7 +126,10 @@ export class ReplicaRuntime implements ReplicaNode {
     this.#visit([...this.#timed], 0, ableToServeMs);
   }
 
-  /** When a broker dies, thousands of replicas propose an ISR change in one round. Raft cannot wait for that. */
+  /**
+   * Runs the replicas' timers in slices. When a broker dies, thousands of them propose an ISR change
+   * in one round, which would otherwise delay Raft's heartbeats.
+   */
   #visit(replicas: readonly PartitionDriver[], from: number, ableToServeMs: number): void {
     const nowMs = this.clock.now();
     const to = from + replicasPerSlice;
