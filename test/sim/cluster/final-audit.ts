@@ -4,12 +4,14 @@
  * Records reported as not written must be absent.
  */
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import { diskBlockBytes } from '../../../broker/storage/core/damaged-ranges.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { guardedTopic } from '../../support/locks/contender.ts';
 import { type DerivedState, DerivedStateChecker } from '../checkers/derived-state.ts';
+import { storedBatches } from '../damage/log-files.ts';
 import { Violation } from '../world.ts';
 import type { ClusterClients } from './clients/cluster-clients.ts';
 import { type Ledger, mayBeAt, type SentRecord } from './clients/ledger.ts';
@@ -59,13 +61,9 @@ export async function auditReplicas(cluster: SimCluster, clients: ClusterClients
       await cluster.world.time.runUntil(isStartApplied, readMs);
       const derived = new DerivedStateChecker();
       const found = await cluster.world.time.complete(
-        readRecords(
-          driver,
-          cluster.hasHalted(state)
-            ? offset(Math.min(driver.log.endOffset, driver.log.intactEnd))
-            : driver.highWatermark,
-          derived,
-        ),
+        cluster.hasHalted(state)
+          ? readIntactRecords(cluster, node, driver)
+          : readRecords(driver, driver.highWatermark, derived),
         readMs,
       );
       logs.push({ node, found, start: driver.logStartOffset });
@@ -148,6 +146,32 @@ async function readRecords(
     for (const bytes of batches) at = decodeBatches(bytes, found, derived);
     if (at === before) throw new Violation('audit', `nothing can be read at ${at}`);
   }
+  return found;
+}
+
+/**
+ * Reads a halted partition's replica up to its damage. A log does not serve a first block that ends in
+ * damage (rule B5.13), but an unclean election would keep it, so that block is read from the disk.
+ */
+async function readIntactRecords(
+  cluster: SimCluster,
+  node: number,
+  driver: PartitionDriver,
+): Promise<readonly KeyedRecord[]> {
+  const below = offset(Math.min(driver.log.endOffset, driver.log.intactEnd));
+  const derived = new DerivedStateChecker();
+  const disk = cluster.node(node)?.disk;
+  const stored = disk
+    ? storedBatches(disk, `/data/logs/${driver.topicId}-${driver.partition}`)
+    : [];
+  const intact = stored.filter(({ header }) => header.lastOffset < below);
+  const isOnlyFirstBlock =
+    intact[0]?.header.baseOffset === 0 &&
+    intact.reduce((sum, { bytes }) => sum + bytes.length, 0) <= diskBlockBytes;
+  if (below === driver.log.endOffset || !isOnlyFirstBlock)
+    return readRecords(driver, below, derived);
+  const found: KeyedRecord[] = [];
+  for (const { bytes } of intact) decodeBatches(bytes, found, derived);
   return found;
 }
 

@@ -405,4 +405,14 @@ describe('records of which no replica has a copy', () => {
     await scene.expectRepaired();
     await scene.expectRecords();
   });
+
+  it("keep the records before them with unclean.recovery=longest, even in a log's first block", async () => {
+    const scene = await withBatches({ 'unclean.recovery': 'longest' });
+    for (const node of scene.brokers) node.kill();
+    for (const node of scene.brokers) damagerOf(scene, node)(2, 'zero');
+    for (const node of scene.brokers) node.start();
+    scene.written.get('t')?.splice(2);
+    await scene.expectRepaired();
+    await scene.expectRecords();
+  });
 });
