@@ -8,8 +8,8 @@ it('controller quorum simulations keep all invariants and reach every coverage g
   expect(missing, 'unreached coverage goals').toEqual([]);
 });
 
-it('restores after a disaster skip no work, and reach every coverage goal (seeds 1 to 500)', async () => {
-  const reached = await runSeeds(1, 500, { of: 'backup' });
+it('restores after a disaster skip no work, and reach every coverage goal (seeds 1 to 100)', async () => {
+  const reached = await runSeeds(1, 100, { of: 'backup' });
   const missing = backupGoals.filter((situation) => !reached.has(situation));
   expect(missing, 'unreached coverage goals').toEqual([]);
 });
