@@ -100,9 +100,15 @@ export function checkDurableCommits(members: readonly Member[], committed: Commi
   };
 }
 
-function holds({ durable }: Member, index: LogIndex, term: number): boolean {
+/**
+ * Damage can strike between a flush and the commit that counts it, which is no worse than just after
+ * the commit. The flush then counts while the member knows of the damage, because it gives no vote that
+ * its whole log would have refused (rule B4.12).
+ */
+function holds({ durable, formerLogs }: Member, index: LogIndex, term: number): boolean {
   if (durable === undefined) return false;
-  return index <= durable.log.base.index || durable.log.termAt(index) === term;
+  const logs = durable.hard.damage === undefined ? [durable.log] : [durable.log, ...formerLogs];
+  return logs.some((log) => index <= log.base.index || log.termAt(index) === term);
 }
 
 /**

@@ -32,6 +32,8 @@ export class Member {
   quorum: Quorum | undefined;
   replica = new HashMachine();
   durable: DurableQuorum | undefined;
+  /** What it had flushed before each restart since its log was last intact. */
+  formerLogs: LogView[] = [];
   /** Called for each message before it leaves. */
   onSend: (message: Envelope, durable: DurableQuorum | undefined) => void = () => {};
 
@@ -102,6 +104,8 @@ function trackDurableState(store: QuorumStore, member: Member, world: World): Qu
   world.note(`load ${member.id.slice(0, 1)} term ${hard.term} last ${last.index}/${last.term}`);
   if (store.recovery.damagedFrom !== undefined) world.reach('damage-found');
   if (store.recovery.tornRows > 0) world.reach('torn-tail-cut');
+  if (member.durable?.hard.damage === undefined) member.formerLogs = [];
+  if (member.durable !== undefined) member.formerLogs.push(member.durable.log);
   member.durable = { hard, log: LogView.from(base, store.loaded.entries), snapshot };
   return {
     ...store,
