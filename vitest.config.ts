@@ -22,13 +22,6 @@ const isolatedFiles = 'test/**/*.isolated.test.ts';
 
 // Tests provoke process warnings on purpose. Listeners still receive them.
 const execArgv = ['--no-warnings'];
-/**
- * Makes V8 optimize only very hot functions, and collect garbage less often. With its defaults,
- * Node 20 spends almost a third of a run of short tests on those two. The flags vary by version.
- */
-const shortTestFlags = process.version.startsWith('v20.')
-  ? ['--interrupt-budget=2000000', '--no-flush-bytecode', '--initial-old-space-size=1024']
-  : [];
 
 function suite(name: string, files: string, options: ProjectConfig = {}) {
   // Timeouts only end a test that hangs, so they leave room for a slow and busy machine.
@@ -52,7 +45,6 @@ export default defineConfig({
         exclude: [`test/{${Object.keys(folderSuites).join()}}/**`, slowFiles, isolatedFiles],
         // Files share a process, because reloading the modules for each doubles the run time.
         isolate: false,
-        execArgv: [...execArgv, ...shortTestFlags],
       }),
       suite('isolated', isolatedFiles),
       suite('slow', slowFiles, { isolate: false, testTimeout: 5 * minute }),

@@ -15,5 +15,5 @@ export const workerFlags = [
 export function startContender<Request extends object, Response>(
   file: URL,
 ): Worker<Request, Response> {
-  return startWorker(file, { flags: ['--import', 'tsx', ...workerFlags], timeoutMs: 300_000 });
+  return startWorker(file, { flags: workerFlags, timeoutMs: 300_000 });
 }

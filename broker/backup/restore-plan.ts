@@ -2,7 +2,6 @@
 
 import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { Takeover } from '../../proto/generated/highwater/v1/admin.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import {
   type ClusterId,
   type PartitionNumber,
@@ -196,7 +195,7 @@ function planShares(
   queues: readonly SourceQueue[],
   isSameLog: boolean,
 ): SharePlan[] {
-  const byQueue = groupBy(source.shares, ({ queueId }) => queueId);
+  const byQueue = Map.groupBy(source.shares, ({ queueId }) => queueId);
   return queues.flatMap(({ name: queue, queueId, topics }) => {
     const saved = new Map(byQueue.get(queueId)?.map((share) => [share.partition, share]));
     if (isSameLog) return Array.from(saved.values(), (share) => ({ ...share, queue }));

@@ -13,7 +13,6 @@ import {
 import { ShareBlockValue } from '../../proto/generated/highwater/queue/v1/records.ts';
 import { groupsTopic, isSystemTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import {
@@ -277,7 +276,7 @@ async function readProgress(bucket: BackupBucket, shards: readonly ShardCopy[], 
     const copy = page === '' ? undefined : await bucket.readPage(ProgressCopy, page).catch(report);
     copies[index] = copy ?? { offsets: [], shares: [], blocks: [] };
   });
-  const blocks = groupBy(
+  const blocks = Map.groupBy(
     copies.flatMap((copy) => copy.blocks),
     ({ share }) => share,
   );
@@ -291,11 +290,11 @@ async function readProgress(bucket: BackupBucket, shards: readonly ShardCopy[], 
       return position === undefined ? [] : [{ ...parseShareKey(share), position, blocks: stored }];
     });
   return {
-    offsets: groupBy(
+    offsets: Map.groupBy(
       copies.flatMap((copy) => copy.offsets),
       ({ topicId }) => topicId,
     ),
-    shares: groupBy(shares, ({ topicId }) => topicId),
+    shares: Map.groupBy(shares, ({ topicId }) => topicId),
   };
 }
 

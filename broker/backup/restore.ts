@@ -14,7 +14,6 @@ import type {
 import type { MetadataRecord } from '../../proto/metadata/records.ts';
 import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import {
   type ClusterId,
   partitionNumber,
@@ -347,7 +346,7 @@ export class Restore {
     { name: topic, offsets, shares }: TopicPlan,
     topicId: TopicId,
   ): Promise<void> {
-    const byGroup = groupBy(
+    const byGroup = Map.groupBy(
       offsets.map((entry) => ({ ...entry, topicId })),
       ({ group }) => group,
     );

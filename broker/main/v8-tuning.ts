@@ -6,7 +6,7 @@
  * `highwater/testing`. It loads before everything else, so it must import only Node's own modules.
  */
 
-import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from 'node:perf_hooks';
+import { constants, PerformanceObserver } from 'node:perf_hooks';
 import v8 from 'node:v8';
 import { runInNewContext } from 'node:vm';
 
@@ -107,21 +107,18 @@ function retainFreedMemory(bytes: number): void {
 }
 
 /**
- * Keeps the young generation at two 16 MiB semi-spaces, collected after about 32 MiB of buffers, as
- * V8 did up to Node 22. Later versions let it grow four times as large and collect it so late that
- * a full mark comes first, once per 50 MB of batches. No runtime flag undoes that in every version.
+ * Keeps the young generation at two 16 MiB semi-spaces, collected after about 32 MiB of buffers. By
+ * default, V8 lets it grow four times as large and collects it so late that a full mark comes first,
+ * once per 50 MB of batches. No flag that can be set at run time limits its size directly.
  */
 function limitYoungGeneration(): void {
-  if (Number.parseInt(process.versions.v8, 10) < 13) return setGrowthFactor(semiSpaceMiB);
-  const fit = (): void =>
-    setGrowthFactor(Math.max(1, Math.round((semiSpaceMiB * MiB) / youngBytes())));
+  // Grow in a single step: in a small semi-space, ordinary messages cause extra collections.
+  const fit = (): void => {
+    const factor = Math.max(1, Math.round((semiSpaceMiB * MiB) / youngBytes()));
+    v8.setFlagsFromString(`--semi-space-growth-factor=${factor}`);
+  };
   fit();
   collectOnBufferGrowth(watchCollections(fit));
-}
-
-/** Grow in a single step: in a small semi-space, ordinary messages cause extra collections. */
-function setGrowthFactor(factor: number): void {
-  v8.setFlagsFromString(`--semi-space-growth-factor=${factor}`);
 }
 
 function collectOnBufferGrowth(watch: CollectionWatch): void {
@@ -158,7 +155,7 @@ interface CollectionWatch {
 function watchCollections(onCollected: (heap: 'young' | 'whole') => void): CollectionWatch {
   let isMarking = false;
   const onEntry = ({ detail }: { readonly entryType: string; readonly detail?: unknown }): void => {
-    const { kind } = detail as NodeGCPerformanceDetail;
+    const { kind } = detail as { readonly kind: number };
     if (kind === constants.NODE_PERFORMANCE_GC_INCREMENTAL) isMarking = true;
     else if (kind === constants.NODE_PERFORMANCE_GC_MINOR) onCollected('young');
     else if (kind === constants.NODE_PERFORMANCE_GC_MAJOR) {

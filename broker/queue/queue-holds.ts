@@ -17,7 +17,6 @@ import {
   topicNamed,
 } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import type { TopicSettings } from '../../proto/model/topic-settings.ts';
 import { topicState } from '../../proto/model/topic-state.ts';
@@ -130,7 +129,9 @@ export class QueueHolds {
     const unreachable: QueueImage[] = [];
     const topics = this.#hostedTopics();
     const queues = new Set(topics.flatMap((topic) => this.#queuesOn(topic)));
-    const byPartition = groupBy(queues, ({ queueId }) => coordinatorPartition(queueId, stateTopic));
+    const byPartition = Map.groupBy(queues, ({ queueId }) =>
+      coordinatorPartition(queueId, stateTopic),
+    );
     const polls = Array.from(byPartition, async ([partition, rest]) => {
       while (rest.length > 0) {
         const page = rest.splice(0, queuesPerCall);

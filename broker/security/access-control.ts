@@ -90,7 +90,7 @@ export class AccessControl {
     if (last?.identity === identity && last.principal.onBehalfOf === onBehalfOf)
       return last.principal;
     const host = last?.principal.host ?? hostOf(connection);
-    // With a spread, Node 20 would give each principal its own hidden class, and slow down every request.
+    // Identities differ in their optional fields. Naming them all gives every principal one hidden class.
     const { name, roles, isSuperUser, source } = identity;
     const principal = { name, roles, isSuperUser, source, host, onBehalfOf };
     const mechanism = mechanismOf(credentials);

@@ -41,8 +41,7 @@ async function claimBlock(): Promise<number | undefined> {
   const offset = randomInt(blocks.count);
   for (let tried = 0; tried < blocks.count; tried++) {
     const start = blocks.firstPort + ((offset + tried) % blocks.count) * blocks.size;
-    // Node 20 pads the name to its full length and later versions do not, so they would share a block.
-    const claim = createServer().listen(`\0highwater-ports-${start}`.padEnd(108, '\0')).unref();
+    const claim = createServer().listen(`\0highwater-ports-${start}`).unref();
     if (await once(claim, 'listening').catch(() => false)) return start;
   }
   return undefined;

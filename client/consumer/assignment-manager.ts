@@ -8,7 +8,6 @@
  */
 import type { Assignment, TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
@@ -103,7 +102,7 @@ export class AssignmentManager {
   ownershipReport(): TopicPartitions[] {
     const keys = new Set([...this.#owned.keys(), ...this.#opening.keys()]);
     const refs = Array.from(keys, (key) => parsePartitionKey(key as PartitionKey));
-    const byTopic = groupBy(refs, ({ topicId }) => topicId);
+    const byTopic = Map.groupBy(refs, ({ topicId }) => topicId);
     return Array.from(byTopic, ([topicId, partitions]) => ({
       topicId,
       topic: '',

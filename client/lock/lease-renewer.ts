@@ -2,7 +2,6 @@
 import { type LockRenewal, lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import { limits } from '../../proto/model/limits.ts';
 import { lockLost } from '../../proto/model/locks.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
@@ -111,7 +110,7 @@ export class LeaseRenewer {
     const due = this.leases.filter((lease) => lease.check(nowMs) && lease.shouldRenew(nowMs));
     if (due.some((lease) => lease.isUnconfirmed)) this.#router.refresh();
     for (const lease of due) lease.recordAttempt(nowMs);
-    const byAddress = groupBy(due, (lease) => this.#router.addressOf(lease.claim.name));
+    const byAddress = Map.groupBy(due, (lease) => this.#router.addressOf(lease.claim.name));
     for (const [address, batch] of byAddress)
       while (batch.length > 0)
         void this.#renew(address, batch.splice(0, limits.maxLocksPerMessage), nowMs);

@@ -333,8 +333,6 @@ export class Producer implements AsyncDisposable {
         return await this.#callbackScope.run(transaction, body, transaction);
       } finally {
         this.#inCallback = undefined;
-        // Before Node 24, an enabled storage slows down every promise in the process.
-        this.#callbackScope.disable();
       }
     });
   }

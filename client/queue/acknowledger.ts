@@ -7,7 +7,6 @@ import {
 import type { AcknowledgeType } from '../../proto/model/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import {
   type PartitionNumber,
   partitionKey,
@@ -118,7 +117,7 @@ export class Acknowledger {
     const due = this.#unsent.filter(({ notBeforeMs }) => notBeforeMs <= nowMs);
     this.#unsent = this.#unsent.filter(({ notBeforeMs }) => notBeforeMs > nowMs);
     for (const { notBeforeMs } of this.#unsent) this.#retryTimer.arm(notBeforeMs);
-    for (const [broker, entries] of groupBy(
+    for (const [broker, entries] of Map.groupBy(
       due,
       ({ topicId, partition }) => leaderOf(metadata.view, topicId, partition)?.broker,
     )) {
@@ -127,7 +126,10 @@ export class Acknowledger {
         continue;
       }
       const address = addressOf(broker);
-      for (const [transaction, group] of groupBy(entries, ({ verdict }) => verdict.transaction)) {
+      for (const [transaction, group] of Map.groupBy(
+        entries,
+        ({ verdict }) => verdict.transaction,
+      )) {
         const isBusy = (this.#requests.get(address) ?? 0) >= maxRequestsPerLeader;
         const parts = this.#fillRequest(group, isBusy ? 0 : maxEntriesPerRequest);
         if (parts.length > 0) void this.#request(address, parts, transaction);
@@ -138,7 +140,7 @@ export class Acknowledger {
   /** A deleted topic never gets a leader, and waiting for one would hold up the worker's close. */
   #onLeaderless(entries: readonly Pending[]): void {
     const { topicsById } = this.#context.metadata.view;
-    for (const [topicId, group] of groupBy(entries, (entry) => entry.topicId)) {
+    for (const [topicId, group] of Map.groupBy(entries, (entry) => entry.topicId)) {
       const error = topicsById.has(topicId)
         ? new HighwaterError('LEADER_NOT_AVAILABLE', "the job's partition has no leader")
         : new HighwaterError(

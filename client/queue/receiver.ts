@@ -15,7 +15,6 @@ import {
 import type { TopicPartitions } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import { partitionKey } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { isCompressionLoaded, loadCompression } from '../../proto/records/compression/codecs.ts';
@@ -117,7 +116,7 @@ export class Receiver {
     const previous = this.#leaders;
     this.#assigned = assigned;
     this.#leaders = new Map();
-    for (const [broker, partitions] of groupBy(
+    for (const [broker, partitions] of Map.groupBy(
       all,
       ({ topicId, partition }) => leaderOf(view, topicId, partition)?.broker,
     )) {

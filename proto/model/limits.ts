@@ -32,8 +32,8 @@ export const limits = {
   rpcWindowBytes: 1 * MiB,
   /**
    * A window follows the bandwidth-delay product up to this size, but only in one direction of a
-   * connection between two Node processes. Node 20's http2 stops reading while a write is blocked,
-   * so two peers deadlock if each may send more than the kernel's socket buffers hold.
+   * connection between two Node processes. Before 26.10, Node's http2 stops reading while a write is
+   * blocked, so two peers deadlock if each may send more than the kernel's socket buffers hold.
    */
   maxRpcWindowBytes: 32 * MiB,
   /** Concurrent streams per gRPC connection. HTTP/2 itself rejects more. */

@@ -1,6 +1,8 @@
 /**
- * CRC-32C (Castagnoli). `@node-rs/crc32` reaches 4 to 5 GB/s. A bundled client that lacks it falls
- * back to JavaScript. A node switches to a faster package, which a library must not load for its host.
+ * CRC-32C (Castagnoli). `@node-rs/crc32` reaches 4 to 5 GB/s, and a node switches to a faster package,
+ * which a library must not load for its host. The runtime's own `zlib.crc32c` is slower per byte but
+ * cheaper to call, so it takes the small inputs, and all of them in a bundle without packages. Bun,
+ * Deno, browsers and early releases of Node 26 lack it, so JavaScript is the last resort.
  */
 import { requireNative } from './native-packages.ts';
 
@@ -18,16 +20,20 @@ const byteRemainders = Int32Array.from({ length: 256 }, (_, byte) => {
   return crc;
 });
 
-/** Selected on first use. */
+const maxSmallBytes = 256;
+const builtIn = loadNative('node:zlib');
+/** For all other inputs. Selected on first use. */
 let provider: Provider | undefined;
 
 /** Returns the unsigned checksum of `bytes`, optionally continuing from a `previous` checksum. */
 export function crc32c(bytes: Uint8Array, previous = 0): number {
+  if (builtIn !== undefined && bytes.length <= maxSmallBytes)
+    return builtIn.checksum(bytes, previous);
   provider ??= selectProvider();
   return provider.checksum(bytes, previous);
 }
 
-/** The name of the implementation in use. */
+/** The name of the implementation in use for large inputs. */
 export function crc32cProvider(): string {
   provider ??= selectProvider();
   return provider.name;
@@ -47,7 +53,9 @@ export function preferCrc32cFrom(name: string, path: string): void {
 }
 
 function selectProvider(): Provider {
-  return loadNative('@node-rs/crc32') ?? { name: 'JavaScript', checksum: portableCrc32c };
+  return (
+    loadNative('@node-rs/crc32') ?? builtIn ?? { name: 'JavaScript', checksum: portableCrc32c }
+  );
 }
 
 /** Returns undefined unless the module loads and agrees with the JavaScript implementation. */

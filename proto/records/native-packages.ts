@@ -1,5 +1,5 @@
 /**
- * Loads packages that contain native code or WebAssembly. A bundler cannot include those files, so
+ * Loads packages that contain native code. A bundler cannot include those files, so
  * the names are passed as arguments, which it does not follow. A bundled application finds the
  * packages at run time if they are installed beside it.
  */

@@ -13,7 +13,7 @@ import { matchesName, RecordCursor, type RecordSpan } from './record-cursor.ts';
 
 /**
  * Returns a cursor over the records of a batch whose checksum `nextBatch` has verified. Codecs
- * other than gzip must first be loaded with `loadCompression`.
+ * other than gzip and zstd must first be loaded with `loadCompression`.
  */
 export function openBatch(bytes: Buffer, header: BatchHeader): RecordCursor | BatchError {
   const span = validateRecords(bytes, header);

@@ -1,7 +1,6 @@
 /** Does what the README tells a new user to do, with its own commands and code. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { transform } from 'esbuild';
 import { Kafka, logLevel } from 'kafkajs';
 import type { Browser } from 'playwright-core';
 import { expect } from 'vitest';
@@ -89,10 +88,8 @@ export async function runSections(
   };
   for (const [, language, code = ''] of readme.matchAll(/^```(sh|ts)\n(.*?)^```/gms)) {
     if (language === 'ts') {
-      const program = (await transform(moved(code), { loader: 'ts', target: 'node20' })).code;
-      const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], {
-        cwd: root,
-      });
+      const args = ['--input-type=module-typescript', '--eval', moved(code)];
+      const { stdout } = await run(process.execPath, args, { cwd: root });
       expect(stdout).toBe('book\n');
     } else if (!isSkipped(code)) {
       const script = code.replaceAll('npx highwater', `"${process.execPath}" "${builtCommand}"`);

@@ -65,7 +65,7 @@ describe('the Kafka client examples create a topic, produce, consume and commit'
 
   it('in Node', async () => {
     await expectOrders('node', (args) =>
-      runCommand(process.execPath, ['--import', 'tsx', 'node/orders.ts', ...args], examples),
+      runCommand(process.execPath, ['node/orders.ts', ...args], examples),
     );
   });
 });
@@ -84,19 +84,9 @@ it("the schema registry example type-checks, and writes and reads Confluent's wi
     'highwater-client': packagePath('dist/highwater-client'),
   }))
     await symlink(target, join(project, 'node_modules', name));
-  const run = (tool: string, ...args: string[]) =>
-    runCommand(packagePath(`node_modules/.bin/${tool}`), [...args, 'orders.ts'], project);
-  await run(
-    'tsc',
-    '--noEmit',
-    '--strict',
-    '--skipLibCheck',
-    '--module',
-    'nodenext',
-    '--types',
-    'node',
-  );
-  expect((await run('tsx')).trim().split('\n')).toEqual([
+  const typeCheck = '--noEmit --strict --skipLibCheck --module nodenext --types node orders.ts';
+  await runCommand(packagePath('node_modules/.bin/tsc'), typeCheck.split(' '), project);
+  expect((await runCommand(process.execPath, ['orders.ts'], project)).trim().split('\n')).toEqual([
     '00000000010670656e02: 1 pen',
     '00000000010670656e04: 2 pen',
     '00000000010670656e06: 3 pen',

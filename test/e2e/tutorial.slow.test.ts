@@ -1,6 +1,5 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { transform } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { readProjectFile } from '../support/repository.ts';
@@ -15,10 +14,9 @@ function readBlocks(language: string): string {
 
 describe('tutorial', () => {
   it('prints the documented output when its code blocks run in order', async () => {
-    const { code } = await transform(readBlocks('ts'), { loader: 'ts', target: 'node20' });
     const { stdout } = await promisify(execFile)(
       process.execPath,
-      ['--input-type=module', '--eval', code],
+      ['--input-type=module-typescript', '--eval', readBlocks('ts')],
       { cwd: packagePath('.'), timeout: 50_000 },
     );
     expect(stdout).not.toBe('');

@@ -123,7 +123,7 @@ export class Traffic {
     this.#visitor?.kill('SIGKILL');
     const program = fileURLToPath(new URL('./visitor.ts', import.meta.url));
     this.#visitor = fork(program, [...this.#brokers], {
-      execArgv: ['--import', 'tsx', '--no-warnings'],
+      execArgv: ['--no-warnings'],
     });
     this.#visitor.on('message', ({ kind, error }: { kind: string; error?: string }) => {
       if (error === undefined) this.#count(`${kind} visits`);

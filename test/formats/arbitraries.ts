@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import {
   camelCase,
@@ -93,11 +93,11 @@ function anyValue(field: protobuf.Field, overrides: Overrides): fc.Arbitrary<unk
 }
 
 /** Checks a property on a few values. `FORMAT_RUNS` asks for a longer search. */
-export function forAll<Value>(
+export async function forAll<Value>(
   values: fc.Arbitrary<Value>,
   check: (value: Value) => unknown,
   runs = 25,
 ): Promise<void> {
-  const property = fc.asyncProperty(values, async (value) => void (await check(value)));
-  return fc.assert(property, { seed: 1, numRuns: Number(process.env['FORMAT_RUNS'] ?? runs) });
+  const property = fc.property(values, async (value) => void (await check(value)));
+  await fc.assert(property, { seed: 1, numRuns: Number(process.env['FORMAT_RUNS'] ?? runs) });
 }

@@ -1,5 +1,5 @@
 /** Round trips of the stored formats that are laid out by hand. Record batches have theirs in `proto/records`. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { AuditLog } from '../../broker/security/audit-log.ts';
 import { formatCheckedFile, parseCheckedFile } from '../../broker/storage/checked-file.ts';

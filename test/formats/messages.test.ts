@@ -1,6 +1,6 @@
 /** Round trips of the stored formats that a schema declares. */
 import { isUtf8 } from 'node:buffer';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { decodeCopy, encodeCopy } from '../../broker/backup/copy-format.ts';

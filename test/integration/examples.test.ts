@@ -1,5 +1,5 @@
 /** Runs the programs in docs/examples and checks their output. */
-import { execFile } from 'node:child_process';
+import { execFile, execSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, it } from 'vitest';
@@ -31,7 +31,6 @@ it.each([
   ['first-queue.ts', ['sent to ann@example.com']],
   ['retries.ts', ['handled: 1, retries: 2, dead letters: 1']],
   ['integrations/fastify.ts', ['count -1: 400', 'count 2: 202', 'billed ann for 2 pen']],
-  ['integrations/nestjs.ts', ['billed ann for 2 pen']],
   [
     'integrations/protobuf-and-avro.ts',
     [
@@ -78,7 +77,7 @@ it.each([
   ],
   ['stock-grpc-client.ts', ['wrote offsets 0 to 1', 'fetched book, lamp; next offset 2']],
 ])('example %s prints the expected output', async (program, lines) => {
-  const { code, out, err } = await run(['--import', 'tsx', program]);
+  const { code, out, err } = await run([program]);
   // Each handler that crashes on purpose is reported with its offset.
   const crashes = lines.filter(
     (line) => typeof line === 'string' && line.includes('crashed after'),
@@ -93,6 +92,13 @@ it.each([
   expect(code).toBe(0);
 });
 
+it("the NestJS example, compiled as the examples' README says, prints the expected output", () => {
+  const command = /`(npx esbuild .*)`/.exec(readFileSync(`${folder}README.md`, 'utf8'))?.[1];
+  expect(execSync(String(command), { cwd: folder, encoding: 'utf8' })).toBe(
+    'billed ann for 2 pen\n',
+  );
+});
+
 it('the examples and integrations type-check', async () => {
   const { code, out } = await run(['../../node_modules/.bin/tsc', '-p', '.']);
   expect(out).toBe('');
@@ -100,7 +106,7 @@ it('the examples and integrations type-check', async () => {
 });
 
 it('the node:test example passes', async () => {
-  const { code, out } = await run(['--import', 'tsx', '--test', 'failover.node.test.ts']);
+  const { code, out } = await run(['--test', 'failover.node.test.ts']);
   expect(out).toMatch(/pass 1\b/);
   expect(code).toBe(0);
 });

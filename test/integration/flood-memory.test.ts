@@ -22,7 +22,7 @@ interface Outcome {
 it('memory returns to its baseline after gRPC and inter-node link floods, and calls still succeed', async () => {
   // Otherwise V8's young generation grows, and glibc keeps freed buffers. Together they moved the RSS
   // by up to 66 MiB without any leak.
-  const command = ['--max-semi-space-size=8', '--expose-gc', '--import', 'tsx', child];
+  const command = ['--max-semi-space-size=8', '--expose-gc', child];
   const options = { env: { ...process.env, MALLOC_MMAP_THRESHOLD_: '32768' }, timeout: 50_000 };
   const { stdout } = await promisify(execFile)(process.execPath, command, options);
   const outcome = JSON.parse(stdout) as Outcome;

@@ -37,7 +37,7 @@ test('a fork halts the controllers until a history is chosen, and the other one 
     await kill(...cluster.nodes);
     for (const node of cluster.nodes) node.start();
     await expect
-      .poll(health, { timeout: 30_000 })
+      .poll(() => health(), { timeout: 30_000 })
       .toEqual({ status: 5, output: expect.stringMatching(report) as unknown });
 
     await kill(...cluster.nodes);

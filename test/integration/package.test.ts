@@ -135,7 +135,6 @@ describe('both packages in one project', () => {
     const topic = full.defineTopic({ name: 'shared', value: full.codecs.json() });
     await hw.admin.createTopic({ name: topic.name, partitions: 1 });
     const session = new full.Session();
-    // On Node 20, the client and the cluster share one WebAssembly module for zstd.
     const producer = hw.producer({ compression: 'zstd', session });
     for (const item of ['pen', 'ink']) await producer.send({ topic, value: Array(500).fill(item) });
     for await (const { value } of hw.reader({ topic, session, to: 'latest' })) console.log(value[499]);
@@ -148,7 +147,7 @@ describe('both packages in one project', () => {
     });
   });
 
-  it.each(['.bin/tsc', 'typescript/bin/tsc6'])('share their types in %s', async (compiler) => {
+  it('share their types', async () => {
     const program = `import * as full from 'highwater';
     import * as client from 'highwater-client';
     export const same: [typeof full, typeof client] = [client, full];
@@ -162,7 +161,7 @@ describe('both packages in one project', () => {
     export const isTyped: 0 extends 1 & client.RecordOf<typeof topic>['value'] ? never : true = true;`;
     writeFileSync(join(folder, 'mixed.mts'), program);
     const args = ['mixed.mts', ...typeCheckOptions];
-    expect(await run(join(root, 'node_modules', compiler), args)).toMatchObject({
+    expect(await run(join(root, 'node_modules/.bin/tsc'), args)).toMatchObject({
       out: '',
       code: 0,
     });
@@ -300,8 +299,8 @@ describe('the installed package', () => {
         filter: (path) => !/tsconfig\.json$|vitest|integrations$/.test(path),
       });
       const compilerOptions = {
-        target: 'es2023',
-        lib: ['es2023', 'esnext.disposable'],
+        target: 'esnext',
+        lib: ['esnext'],
         module: moduleResolution === 'nodenext' ? 'nodenext' : 'esnext',
         moduleResolution,
         strict: true,
@@ -319,8 +318,7 @@ describe('the installed package', () => {
       const config = { compilerOptions, include: ['examples'] };
       writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config));
       writeFileSync(join(folder, 'examples/package.json'), '{ "type": "module" }\n');
-      const compiler = join(root, 'node_modules/typescript/bin/tsc6');
-      const { out, code } = await run(process.execPath, [compiler, '-p', '.']);
+      const { out, code } = await run(join(root, 'node_modules/.bin/tsc'), ['-p', '.']);
       expect(out).toBe('');
       expect(code).toBe(0);
     },

@@ -30,9 +30,6 @@ const baseImage = `test -n "$BASE_IMAGE" || STORAGE_DRIVER=vfs buildah inspect $
 const inClone = (command: string): string =>
   `clone=$(mktemp -d) && echo "$clone" && git clone -q . "$clone" && (cd "$clone" && ${command}) && rm -rf "$clone"`;
 
-const onNode = (version: number): string =>
-  `node=$(npx --yes --package node@${version} -- node -p process.execPath) && PATH=$(dirname "$node"):$PATH`;
-
 /** One step for each test file in a folder. */
 function testFiles(folder: string, prefix = ''): Step[] {
   return projectFiles()
@@ -48,8 +45,7 @@ function script(name: string, args = '', prefix = ''): Step {
 }
 
 /** The others, `simulator`, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
-const ciParts = ['static', 'internals', 'slow', 'integration', 'browser', 'runtimes'];
-const olderNodes = [20, 24];
+const ciParts = ['static', 'slow', 'integration', 'browser', 'runtimes'];
 const scaleCases = ['partitions', 'connections', 'groups', 'producers', 'transactional-ids'];
 
 export function releaseSuites(): Suite[] {
@@ -58,10 +54,6 @@ export function releaseSuites(): Suite[] {
       name: 'ci',
       steps: [
         { name: 'ci/readme', command: inClone('.ci/run readme') },
-        ...olderNodes.map((version) => ({
-          name: `ci/readme on Node ${version}`,
-          command: inClone(`${onNode(version)} .ci/run readme`),
-        })),
         ...ciParts.map((part) => ({ name: `ci/${part}`, command: `.ci/run ${part}` })),
       ],
     },

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -76,7 +76,7 @@ describe.each([
   it('survives a GOAWAY on an idle connection', async (context) => {
     const program = await setUp(context);
     let goaways = 0;
-    const server = createServer().on('stream', (stream) => {
+    const server = createServer().on('stream', (stream: ServerHttp2Stream) => {
       const { session } = stream;
       stream.on('error', () => undefined).resume();
       stream.respond(

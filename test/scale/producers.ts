@@ -2,7 +2,6 @@
 import { deepStrictEqual, ok } from 'node:assert';
 import { produceApi } from '../../proto/kafka/messages/records.ts';
 import { describeProducersApi } from '../../proto/kafka/messages/transactions.ts';
-import { groupBy } from '../../proto/model/group-by.ts';
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { KafkaTestClient } from '../support/kafka-client.ts';
@@ -52,7 +51,7 @@ export const producers: ScaleCase = {
       });
     await Promise.all(
       Array.from(
-        groupBy(partitions, (index) => routes.leaderOf(index)),
+        Map.groupBy(partitions, (index) => routes.leaderOf(index)),
         loadNode,
       ),
     );

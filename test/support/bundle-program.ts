@@ -1,7 +1,6 @@
 /**
  * Bundles a test program into one JavaScript file, without type checking. Use it for processes that
- * start often or run long: `tsx` adds a second to each start, and its preservation of function
- * names takes a sixth of a simulator run.
+ * start often, because Node takes seconds to load a server from its sources, and to apply mutants.
  */
 import { createHash } from 'node:crypto';
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
@@ -40,8 +39,6 @@ export async function bundleProgram(
     packages: 'external',
     platform: 'node',
     format: 'esm',
-    // The oldest supported version, which lacks `using`.
-    target: 'node20',
     plugins: [loadSources(overrides)],
     write: false,
   });

@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import type { RecordedProcess } from './recorded-process.ts';
 
 /** The command, which runs in the repository's root. */
-export const clientsCommand = ['node', '--import=tsx', 'test/support/deployed-clients-process.ts'];
+export const clientsCommand = ['node', 'test/support/deployed-clients-process.ts'];
 
 /** Waits until each client has written to every partition again. */
 export async function expectProgress(processes: readonly RecordedProcess[]): Promise<void> {

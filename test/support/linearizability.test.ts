@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkRegisters, type RegisterOperation } from './linearizability.ts';
 
@@ -45,16 +45,16 @@ function operation(
 }
 
 describe('linearizability checker', () => {
-  it('accepts linearizable histories', () => {
-    fc.assert(
+  it('accepts linearizable histories', async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         expect(verdictOf(cleanHistory(plan))).toBe('linearizable');
       }),
     );
   });
 
-  it('flags a read of a value that was never written', () => {
-    fc.assert(
+  it('flags a read of a value that was never written', async () => {
+    await fc.assert(
       fc.property(plans, fc.nat(), (plan, at) => {
         const history = cleanHistory(plan);
         const last = history.at(-1)?.completedAt ?? 0;
@@ -64,8 +64,8 @@ describe('linearizability checker', () => {
     );
   });
 
-  it('flags a stale read appended to a linearizable history', () => {
-    fc.assert(
+  it('flags a stale read appended to a linearizable history', async () => {
+    await fc.assert(
       fc.property(plans, (plan) => {
         const history = cleanHistory(plan);
         const last = history.at(-1)?.completedAt ?? 0;

@@ -28,6 +28,8 @@ export class KafkaListener implements SocketProtocol {
   accept(socket: ByteSocket, resources: PortResources): SocketHandlers {
     const { traffic } = this.#options.admission;
     const connection = new KafkaConnection(socket, {
+      ...this.#options,
+      ...resources,
       largeRequests: this.#largeRequests,
       onClosed: (error) => {
         this.#connections.delete(connection);
@@ -35,9 +37,6 @@ export class KafkaListener implements SocketProtocol {
         if (error !== undefined) this.#reportDisconnect(socket.remote, error);
         if (this.#connections.size === 0) this.#onLastClosed?.();
       },
-      // Last, or Node 20 would give each connection's options their own hidden class.
-      ...this.#options,
-      ...resources,
     });
     this.#connections.add(connection);
     traffic.kafkaConnections++;

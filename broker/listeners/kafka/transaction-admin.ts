@@ -9,7 +9,6 @@ import {
 import type { ElementOf, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { TransactionDetails } from '../../api/transaction/transaction-api.ts';
 import type { TransactionPhase } from '../../coordinator/transaction/core/transaction-state.ts';
@@ -123,7 +122,7 @@ function describedProducers(
   };
   return {
     topics: Array.from(
-      groupBy(topics, ({ name }) => name),
+      Map.groupBy(topics, ({ name }) => name),
       ([name, entries]) => ({
         name,
         partitions: Array.from(
@@ -136,7 +135,7 @@ function describedProducers(
 }
 
 function describedTransaction(details: TransactionDetails): DescribedTransaction {
-  const byTopic = groupBy(details.partitions, ({ topic }) => topic);
+  const byTopic = Map.groupBy(details.partitions, ({ topic }) => topic);
   return {
     ...details,
     transactionState: stateNames[details.state],

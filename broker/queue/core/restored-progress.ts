@@ -1,7 +1,6 @@
 /** Converts a share partition's stored state to and from the parts in which a restore sends it. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { blockOf, blockOffsets } from './record-table.ts';
 import type { StoredBlock } from './share-partition.ts';
@@ -68,7 +67,7 @@ function jobsOf({ block, runs }: StoredBlock, position: SharePosition): Unfinish
 /** Throws INVALID_REQUEST unless a leader could have stored the same. */
 export function toStoredBlocks(part: RestoredProgress): StoredBlock[] {
   checkPart(part);
-  const byBlock = groupBy(part.jobs, (jobs) => blockOf(jobs.offset));
+  const byBlock = Map.groupBy(part.jobs, (jobs) => blockOf(jobs.offset));
   if (byBlock.size > maxPartBlocks)
     throw invalid(`the jobs span ${byBlock.size} blocks; expected at most ${maxPartBlocks}`);
   const unheld = { abandonments: 0, suspectLimit: 0, delivery: 0 };

@@ -11,7 +11,6 @@ import {
   type ResourceType,
 } from '../../../proto/model/acls.ts';
 import { binarySearch } from '../../../proto/model/binary-search.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import { canonicalIpAddress } from '../../../proto/model/host-port.ts';
 
 const bits = {
@@ -143,10 +142,12 @@ export class AclIndex {
   readonly #ruleSets = new Map<string, Map<string, RuleSet>>();
 
   constructor(acls: readonly Acl[]) {
-    for (const [name, own] of groupBy(acls, nameOf))
+    for (const [name, own] of Map.groupBy(acls, nameOf))
       this.#ruleSets.set(
         name,
-        new Map(Array.from(groupBy(own, hostOf), ([host, rules]) => [host, new RuleSet(rules)])),
+        new Map(
+          Array.from(Map.groupBy(own, hostOf), ([host, rules]) => [host, new RuleSet(rules)]),
+        ),
       );
   }
 

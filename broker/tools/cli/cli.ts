@@ -1,17 +1,7 @@
-/**
- * Runs the `highwater` CLI: installs signal handlers, then loads and runs the requested command.
- * Almost everything is imported lazily, so that an unsupported Node version gets a clear error.
- */
+/** Runs the `highwater` CLI: installs signal handlers, then loads and runs the requested command. */
 
 import { packageVersion } from '../../../proto/runtime/node/package-files.ts';
 import { commands, testServer } from './commands.ts';
-import { checkNodeVersion } from './node-version.ts';
-
-const versionError = checkNodeVersion(process.versions.node);
-if (versionError !== undefined) {
-  process.stderr.write(`highwater: ${versionError}\n`);
-  process.exit(1);
-}
 
 // Users can do nothing about deprecation warnings caused by dependencies.
 process.noDeprecation = true;

@@ -1,9 +1,21 @@
 #!/usr/bin/env node
 /**
  * The `highwater` executable. It is CommonJS so that it can configure the runtime before the first
- * ES module loads. It must also run on unsupported Node versions, which cli.ts then reports.
+ * ES module loads. It uses only old syntax, so that an older Node gets as far as the version check.
  */
 
+/** Must match `engines` in package.json, about which npm only warns when it installs a package. */
+const minNodeVersion = 26;
+if (Number.parseInt(process.versions.node, 10) < minNodeVersion) {
+  process.stderr.write(
+    `highwater: Node ${minNodeVersion} or later is required, but this is ${process.versions.node}\n`,
+  );
+  process.exit(1);
+}
+
+// Saves about a third of the start-up time. The cache holds executable code, so it lies beside the
+// code and not in the default place, where any user could plant it. A read-only install goes without.
+process.getBuiltinModule('node:module').enableCompileCache?.(`${__dirname}/../../../.cache`);
 // Loading the first ES module creates the libuv thread pool. Flushes occupy some threads for as
 // long as the disk is busy, so leave enough for reads and writes.
 process.env['UV_THREADPOOL_SIZE'] ??= '8';

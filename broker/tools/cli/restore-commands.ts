@@ -13,7 +13,6 @@ import { plural, type Row } from '../../../client/cli/output.ts';
 import { configOption, parseSettings } from '../../../client/cli/settings.ts';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import { readTopicSettings, topicSettings } from '../../../proto/model/topic-settings.ts';
 import { topicState } from '../../../proto/model/topic-state.ts';
 import type { ArchivedLog } from '../../backup/archived-log.ts';
@@ -276,8 +275,8 @@ function planRows(plan: TopicPlan): Row[] {
     ];
   if (action !== 'copy' && action !== 'take over')
     return [{ topic, action, ...(action === 'create' && { replicas }) }];
-  const offsets = groupBy(plan.offsets, ({ partition }): number => partition);
-  const shares = groupBy(plan.shares, ({ partition }): number => partition);
+  const offsets = Map.groupBy(plan.offsets, ({ partition }): number => partition);
+  const shares = Map.groupBy(plan.shares, ({ partition }): number => partition);
   return source.logs.map((log, partition) => ({
     topic,
     partition,

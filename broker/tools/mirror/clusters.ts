@@ -9,7 +9,6 @@ import { metadataService } from '../../../proto/generated/highwater/v1/metadata.
 import { offsetDeleteApi } from '../../../proto/kafka/messages/groups.ts';
 import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { noDefaults } from '../../../proto/model/topic-defaults.ts';
@@ -327,7 +326,7 @@ export class Clusters {
     offsets: readonly GroupOffset[],
   ): Promise<void> {
     const topics = Array.from(
-      groupBy(offsets, ({ topic }) => topic),
+      Map.groupBy(offsets, ({ topic }) => topic),
       ([name, own]) => ({
         name,
         partitions: own.map(({ partition }) => ({ partitionIndex: partition })),

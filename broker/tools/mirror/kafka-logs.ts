@@ -5,7 +5,6 @@ import type { KafkaClient } from '../../../client/kafka/kafka-client.ts';
 import { fetchApi, listOffsetsApi } from '../../../proto/kafka/messages/records.ts';
 import { zeroUuid } from '../../../proto/kafka/schema.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import { abortError, listenForAbort, throwIfAborted } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { endOfTick } from '../../../proto/runtime/tick.ts';
@@ -118,7 +117,7 @@ export class KafkaLogs {
   async #listBounds(node: number, places: readonly Place[]): Promise<Answers<Bounds>> {
     const list = async (timestamp: number, isolationLevel: number) => {
       const topics = Array.from(
-        groupBy(places, ({ topic }) => topic),
+        Map.groupBy(places, ({ topic }) => topic),
         ([name, own]) => ({
           name,
           partitions: own.map(({ partition, leaderEpoch }) => ({

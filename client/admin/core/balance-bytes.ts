@@ -8,7 +8,6 @@
  */
 
 import { binarySearch } from '../../../proto/model/binary-search.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { mayMove } from './balance-replicas.ts';
 import { assignReplicas, type Layout, type PartitionDraft, type TopicDraft } from './layout.ts';
@@ -105,7 +104,7 @@ function* exchanges(
   idealBytes: number,
 ): Generator<readonly Move[]> {
   const returns = possibleMoves(layout, light, heavy).sort((a, b) => a.bytes - b.bytes);
-  const byTopic = groupBy(returns, ({ topic }) => topic);
+  const byTopic = Map.groupBy(returns, ({ topic }) => topic);
   const spare = returns.filter(isSpareInTopic);
   for (const move of possibleMoves(layout, heavy, light)) {
     const wanted = move.bytes - idealBytes;

@@ -5,7 +5,6 @@
  */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
-import { groupBy } from '../../../proto/model/group-by.ts';
 import { type NodeId, sameMembers } from '../../../proto/model/ids.ts';
 import type { Decided, EventDraft } from '../../state/core/decision.ts';
 import { formatPartition, without } from '../../state/core/partition-state.ts';
@@ -32,7 +31,7 @@ export function withIsrChanges(
     const before = latest.get(subject) ?? topic.partitions.get(state.partition);
     latest.set(subject, state);
     if (before === undefined || sameMembers(before.isr, state.isr)) continue;
-    eventsBySubject ??= groupBy(events, (event) => event.subject);
+    eventsBySubject ??= Map.groupBy(events, (event) => event.subject);
     const isr = state.isr.join(',');
     const own = eventsBySubject.get(subject) ?? [];
     if (own.some(({ kind, details }) => kind === 'isr-changed' && details['isr'] === isr)) continue;

@@ -1,5 +1,5 @@
 /**
- * The codec registry. gzip is built into Node. The other codecs are optional packages, loaded on
+ * The codec registry. gzip and zstd are built into Node. The others are optional packages, loaded on
  * demand. A missing one fails with UNSUPPORTED_COMPRESSION and names the package to install.
  */
 import { HighwaterError } from '../../model/errors.ts';
@@ -13,14 +13,18 @@ import {
 } from '../compression-id.ts';
 import type { CompressionCodec } from './codec.ts';
 import { gzipCodec } from './gzip.ts';
+import { zstdCodec } from './zstd.ts';
 
-const loaded = new Map<CompressionId, CompressionCodec>([[1, gzipCodec]]);
+const loaded = new Map<CompressionId, CompressionCodec>(
+  [gzipCodec, zstdCodec].map((codec) => [codec.id, codec]),
+);
 
-const packages = { snappy: 'snappy', lz4: 'lz4-napi', zstd: '@bokuweb/zstd-wasm' } as const;
+const packages = { snappy: 'snappy', lz4: 'lz4-napi' } as const;
 
 /** Loads a codec so that it can be used synchronously. Idempotent. */
 export async function loadCompression(name: CompressionName): Promise<void> {
-  if (name === 'none' || name === 'gzip' || loaded.has(compressionId(name))) return;
+  if (name === 'none' || name === 'gzip' || name === 'zstd' || loaded.has(compressionId(name)))
+    return;
   try {
     loaded.set(compressionId(name), await importCodec(name));
   } catch (cause) {
@@ -71,13 +75,11 @@ export function decompressionLimit(compressedBytes: number): number {
   return Math.min(byRatio, limits.maxDecompressedBytes);
 }
 
-async function importCodec(name: 'snappy' | 'lz4' | 'zstd'): Promise<CompressionCodec> {
+async function importCodec(name: keyof typeof packages): Promise<CompressionCodec> {
   switch (name) {
     case 'snappy':
       return (await import('./snappy.ts')).loadSnappy();
     case 'lz4':
       return (await import('./lz4.ts')).loadLz4();
-    case 'zstd':
-      return (await import('./zstd.ts')).loadZstd();
   }
 }

@@ -19,7 +19,7 @@ export const gzipCodec: CompressionCodec = {
 
 /** Runs one of zlib's functions. Output of the expected size fits one chunk, and so is not copied. */
 export function decompressWithZlib(
-  run: (bytes: Buffer, options: ZlibOptions) => Buffer,
+  run: (bytes: Buffer, options: Pick<ZlibOptions, 'chunkSize' | 'maxOutputLength'>) => Buffer,
   bytes: Buffer,
   maxBytes: number,
   expectedBytes: number,

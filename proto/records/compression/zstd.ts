@@ -1,96 +1,25 @@
-/** Zstandard, using Node's zlib on 22.15 and later, and a WebAssembly package otherwise. */
+/** Zstandard, from Node's zlib. */
 
-import * as zlib from 'node:zlib';
-import type * as ZstdWasm from '@bokuweb/zstd-wasm';
+import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
 import { freeBuffer } from '../../model/buffer-retention.ts';
 import { limits } from '../../model/limits.ts';
 import { type BatchError, batchError } from '../batch-error.ts';
-import { importNative } from '../native-packages.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
 import { decompressWithZlib } from './gzip.ts';
 
-type Decompress = (
-  bytes: Buffer,
-  frame: ZstdFrame,
-  maxBytes: number,
-) => ReturnType<CompressionCodec['decompress']>;
-
-/** What later versions of Node add to their zlib. */
-interface NativeZstd {
-  readonly zstdCompressSync?: (bytes: Buffer) => Buffer;
-  readonly zstdDecompressSync?: (bytes: Buffer, options: zlib.ZlibOptions) => Buffer;
-}
-
-export async function loadZstd(): Promise<CompressionCodec> {
-  return nativeZstd(zlib as NativeZstd) ?? (await wasmZstd());
-}
-
-function nativeZstd(native: NativeZstd): CompressionCodec | undefined {
-  const { zstdCompressSync, zstdDecompressSync } = native;
-  if (zstdCompressSync === undefined || zstdDecompressSync === undefined) return undefined;
-  return zstdCodec(
-    (bytes) => zstdCompressSync(bytes),
-    (bytes, frame, maxBytes) =>
-      decompressWithZlib(
-        zstdDecompressSync,
-        bytes,
-        maxBytes,
-        frame.contentBytes ?? frame.bytesBound,
-      ),
-  );
-}
-
-/**
- * The package must be initialized only once. After a second `init`, its output is corrupt. The client
- * and `highwater/testing` each have a copy of this module, so the promise is kept on `init` itself.
- */
-const initialized = Symbol.for('highwater.initialized');
-
-async function wasmZstd(): Promise<CompressionCodec> {
-  const { init, compress, decompress } = (await importNative(
-    '@bokuweb/zstd-wasm',
-  )) as typeof ZstdWasm;
-  const shared = init as { [initialized]?: Promise<void> };
-  shared[initialized] ??= init();
-  await shared[initialized];
-  return zstdCodec(
-    (bytes) => asBuffer(compress(bytes)),
-    (bytes, frame, maxBytes) => {
-      // If the frame declares no size, the package decodes into a buffer of this size.
-      const defaultHeapSize = Math.max(1, Math.min(maxBytes, frame.bytesBound));
-      try {
-        return asBuffer(decompress(bytes, { defaultHeapSize }));
-      } catch (error) {
-        // The package's errors do not say why. Assume an overflow if one was possible.
-        if (frame.contentBytes === undefined && frame.bytesBound > maxBytes) {
-          return tooLarge(maxBytes);
-        }
-        throw error;
-      }
-    },
-  );
-}
-
-function zstdCodec(compress: (bytes: Buffer) => Buffer, decompress: Decompress): CompressionCodec {
-  return {
-    id: 4,
-    compress,
-    discard: freeBuffer,
-    decompress(bytes, maxBytes) {
-      const frame = readZstdFrame(bytes);
-      if ('kind' in frame) return frame;
-      const expected = frame.contentBytes ?? 0;
-      if (expected > maxBytes || frame.windowBytes > limits.maxDecompressedBytes) {
-        return tooLarge(maxBytes);
-      }
-      return decompress(bytes, frame, maxBytes);
-    },
-  };
-}
-
-function asBuffer(bytes: Uint8Array): Buffer {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
+export const zstdCodec: CompressionCodec = {
+  id: 4,
+  compress: (bytes) => zstdCompressSync(bytes),
+  decompress(bytes, maxBytes) {
+    const frame = readZstdFrame(bytes);
+    if ('kind' in frame) return frame;
+    const { contentBytes, bytesBound, windowBytes } = frame;
+    if ((contentBytes ?? 0) > maxBytes || windowBytes > limits.maxDecompressedBytes)
+      return tooLarge(maxBytes);
+    return decompressWithZlib(zstdDecompressSync, bytes, maxBytes, contentBytes ?? bytesBound);
+  },
+  discard: freeBuffer,
+};
 
 const magic = 0xfd2fb528;
 const maxBlockBytes = 128 * 1024;

@@ -30,9 +30,7 @@ describe('createNodeRuntime', () => {
 
 const run = promisify(execFile);
 
-/**
- * Runs the CLI and prints its thread count on exit. On Node 24, only the `stat` starts the pool.
- */
+/** Runs the CLI and prints its thread count on exit. Only the `stat` starts the pool. */
 const script = `
   process.on('exit', () => console.error(require('node:fs').readdirSync('/proc/self/task').length));
   require(process.argv[1]);

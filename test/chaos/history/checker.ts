@@ -1,5 +1,4 @@
 /** Checks a client history for lost, duplicated, reordered and phantom records. */
-import { groupBy } from '../../../proto/model/group-by.ts';
 import type { History, Poll, Send } from './operation.ts';
 
 const checkers: readonly Checker[] = [
@@ -29,7 +28,7 @@ export interface HistoryReport extends Activity {
 }
 
 export function checkHistory(history: History): HistoryReport {
-  const byPartition = groupBy(history, ({ partition }) => partition);
+  const byPartition = Map.groupBy(history, ({ partition }) => partition);
   const anomalies: Anomaly[] = [];
   const partitions = new Map<string, Activity>();
   for (const [partition, log] of reconstructLogs(history)) {

@@ -1,5 +1,4 @@
 /** Checks what the workers of a key-ordered queue saw against the final log and its dead letters. */
-import { groupBy } from '../../../proto/model/group-by.ts';
 
 /**
  * A delivery took place between `requestedAtMs` and `atMs`, which a frozen worker can put far apart.
@@ -23,7 +22,7 @@ export function auditQueue(
   events: readonly QueueEvent[],
   dead: ReadonlySet<string>,
 ): string[] {
-  const byPosition = groupBy(events, ({ position }) => position);
+  const byPosition = Map.groupBy(events, ({ position }) => position);
   const lastOfKey = new Map<string, JobHistory>();
   const violations: string[] = [];
   for (const { position, key } of log) {

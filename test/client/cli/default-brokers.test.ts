@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer as createHttp2Server } from 'node:http2';
+import { createServer as createHttp2Server, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, createServer, type Server } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { startCluster } from '../../../broker/testing/cluster.ts';
@@ -18,7 +18,7 @@ async function listen(server: Server): Promise<string> {
 
 /** A gRPC server that answers every call with UNAUTHENTICATED. */
 function denying(): Server {
-  return createHttp2Server().on('stream', (stream) => {
+  return createHttp2Server().on('stream', (stream: ServerHttp2Stream) => {
     stream.on('error', () => undefined);
     const headers = { ':status': 200, 'content-type': 'application/grpc', 'grpc-status': '16' };
     stream.respond(headers, { endStream: true });

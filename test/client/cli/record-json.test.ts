@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { formatRecordJson, parseRecordJson } from '../../../client/cli/record-json.ts';
 import { ReadBatch } from '../../../client/records/read-record.ts';
@@ -22,10 +22,10 @@ function readBack(key: Buffer | null, value: Buffer | null, headers: [string, Bu
 }
 
 describe('parseRecordJson', () => {
-  it('restores arbitrary keys, values and headers from formatRecordJson', () => {
+  it('restores arbitrary keys, values and headers from formatRecordJson', async () => {
     const bytes = fc.option(fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array)));
     const headers = fc.array(fc.tuple(fc.string({ maxLength: 3 }), bytes), { maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, headers, (key, value, given) => {
         const record = parseRecordJson(formatRecordJson(readBack(key, value, given)), 'copy', 1);
         const toBytes = (field: unknown) =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { decideAlterPartitions } from '../../../controller/state/core/alter-partitions.ts';
 import { decideAlterBroker } from '../../../controller/state/core/brokers/dynamic-settings.ts';
 import { decideHeartbeat } from '../../../controller/state/core/brokers/heartbeat.ts';

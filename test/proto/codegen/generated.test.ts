@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import protobuf from 'protobufjs';
 import { describe, expect, it } from 'vitest';
 import { generate } from '../../../proto/codegen/generate.ts';
@@ -48,7 +48,9 @@ describe('generated code', () => {
     }
   });
 
-  it('reads what protobufjs writes and writes what protobufjs reads', { tags: 'slow' }, () => {
+  it('reads what protobufjs writes and writes what protobufjs reads', {
+    tags: 'slow',
+  }, async () => {
     const type = oracle('highwater.v1.ProduceRequest');
     const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array));
     const record = fc.record({
@@ -59,7 +61,7 @@ describe('generated code', () => {
       ),
       timestamp: fc.option(fc.maxSafeInteger(), { nil: undefined }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.maxSafeNat(),
         fc.constantFrom(
@@ -145,8 +147,8 @@ describe('generated code', () => {
     }
   });
 
-  it('throws only INVALID_REQUEST on random input', { tags: 'slow' }, () => {
-    fc.assert(
+  it('throws only INVALID_REQUEST on random input', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (garbage) => {
         for (const codec of [ProduceRequest, FetchResponse, Failure]) {
           try {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   encodeFrameHead,
@@ -54,9 +54,9 @@ function encode(frames: readonly Frame[]): Buffer {
 }
 
 describe('FrameDecoder', () => {
-  test('decodes the same frames for any chunking, with reused chunks or direct reads', () => {
+  test('decodes the same frames for any chunking, with reused chunks or direct reads', async () => {
     const sizes = fc.array(fc.integer({ min: 1, max: 70_000 }), { minLength: 1, maxLength: 30 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(anyFrame, { maxLength: 12 }),
         sizes,
@@ -88,8 +88,8 @@ describe('FrameDecoder', () => {
     );
   });
 
-  test('does not throw or emit invalid frame types for arbitrary bytes', () => {
-    fc.assert(
+  test('does not throw or emit invalid frame types for arbitrary bytes', async () => {
+    await fc.assert(
       fc.property(fc.array(bytes(200), { maxLength: 10 }), (chunks) => {
         const { frames, decoder } = collector();
         for (const chunk of chunks) if (decoder.push(chunk) !== undefined) break;
@@ -102,13 +102,13 @@ describe('FrameDecoder', () => {
     );
   });
 
-  test('does not throw when any byte of a valid stream is corrupted', () => {
+  test('does not throw when any byte of a valid stream is corrupted', async () => {
     const chosen = fc.tuple(
       fc.array(anyFrame, { minLength: 1, maxLength: 4 }),
       fc.nat(),
       fc.nat(255),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(chosen, ([sent, position, value]) => {
         const stream = encode(sent);
         stream[position % stream.length] = value;

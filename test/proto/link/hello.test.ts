@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { encodeHello, type Hello, readHello } from '../../../proto/link/hello.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
@@ -37,9 +37,9 @@ describe('decoding the inter-node handshake message', () => {
     expect(readHello(bytes)).toMatchObject({ kind: 'hello', hello, used: bytes.length });
   });
 
-  test('never throws on arbitrary bytes', () => {
+  test('never throws on arbitrary bytes', async () => {
     const valid = encodeHello(hello);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 1100 }), fc.nat(84), (noise, keep) => {
         const bytes = Buffer.concat([valid.subarray(0, keep), noise]);
         const result = readHello(bytes);

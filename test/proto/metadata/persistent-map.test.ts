@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 
@@ -45,8 +45,8 @@ function build(steps: readonly Step[], name: (key: number) => string | number) {
 const names = [(n: number) => n, (n: number) => `topic-${n}`, (n: number) => `${n % 7}`];
 
 describe('PersistentMap', () => {
-  it('behaves like a Map without modifying earlier snapshots', () => {
-    fc.assert(
+  it('behaves like a Map without modifying earlier snapshots', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 400 }), fc.constantFrom(...names), (steps, name) => {
         for (const [map, model] of build(steps, name)) {
           expect(map.size).toBe(model.size);
@@ -59,8 +59,8 @@ describe('PersistentMap', () => {
     );
   });
 
-  it('iterates independently of insertion order, with numeric keys ascending', () => {
-    fc.assert(
+  it('iterates independently of insertion order, with numeric keys ascending', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
         const [map, model] = build(steps, (n) => n).at(-1) ?? [];
         let rebuilt = PersistentMap.empty<string | number, number>();
@@ -74,8 +74,8 @@ describe('PersistentMap', () => {
     );
   });
 
-  it('changesSince lists exactly the differences between any two versions', () => {
-    fc.assert(
+  it('changesSince lists exactly the differences between any two versions', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 300 }), fc.constantFrom(...names), (steps, name) => {
         const versions = build(steps, name);
         for (const [older, before] of versions) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Queue, SequenceMap } from '../../../proto/model/queue.ts';
 import { collect, collectYoung } from '../../support/live-heap.ts';
@@ -24,8 +24,8 @@ const steps = fc.array(
 );
 
 describe('Queue', () => {
-  it('behaves like an array under random operations', { tags: 'slow' }, () => {
-    fc.assert(
+  it('behaves like an array under random operations', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(steps, (operations) => {
         const queue = new Queue<number>();
         const model: number[] = [];
@@ -88,8 +88,8 @@ const step = fc.oneof(
 );
 
 describe('SequenceMap', () => {
-  it('behaves like a Map under random add, take and clear operations', () => {
-    fc.assert(
+  it('behaves like a Map under random add, take and clear operations', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
         const map = new SequenceMap<{ readonly number: number }>();
         const model = new Map<number, { readonly number: number }>();

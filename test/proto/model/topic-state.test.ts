@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { guardLockFor, type TopicState, topicState } from '../../../proto/model/topic-state.ts';
 
@@ -42,9 +42,9 @@ describe('the state of a topic', () => {
     },
   );
 
-  it('encodes to the value from which it was decoded, whatever a user has set', () => {
+  it('encodes to the value from which it was decoded, whatever a user has set', async () => {
     const prefixes = fc.constantFrom('', '__', '__restoring-', '__mirroring', '__promoting');
-    fc.assert(
+    await fc.assert(
       fc.property(prefixes, fc.string(), (prefix, rest) => {
         expect(guardLockFor(topicState(prefix + rest))).toBe(prefix + rest);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
@@ -31,7 +31,7 @@ describe('BatchBuilder', () => {
     expect(values).toEqual(['before', 'after']);
   });
 
-  it('produces the same bytes from many chunks as from one buffer, and recycles each chunk once', () => {
+  it('produces the same bytes from many chunks as from one buffer, and recycles each chunk once', async () => {
     const maxBytes = 60_000;
     const property = fc.property(records, fc.integer({ min: 61, max: 300 }), (all, firstBytes) => {
       const inUse = new Set<Buffer>();
@@ -55,7 +55,7 @@ describe('BatchBuilder', () => {
       expect(chunked.seal().equals(whole.seal())).toBe(true);
       expect([...inUse].map((memory) => memory === chunked.memory)).toEqual([true]);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('rejects a record that does not fit and leaves the batch unchanged', () => {

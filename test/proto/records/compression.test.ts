@@ -11,7 +11,6 @@ import {
   loadCompression,
 } from '../../../proto/records/compression/codecs.ts';
 import { loadSnappy } from '../../../proto/records/compression/snappy.ts';
-import { loadZstd } from '../../../proto/records/compression/zstd.ts';
 import { type CompressionName, compressionId } from '../../../proto/records/compression-id.ts';
 import { decode } from './records.ts';
 
@@ -145,9 +144,10 @@ describe('compression', () => {
     expect(read).toMatchObject([{ value: Buffer.concat([inner, Buffer.alloc(2000)]) }]);
   });
 
-  it('supports the none and gzip codecs without loading a package', () => {
+  it('supports the none, gzip and zstd codecs without loading a package', () => {
     expect(isCompressionLoaded(0)).toBe(true);
     expect(isCompressionLoaded(1)).toBe(true);
+    expect(isCompressionLoaded(4)).toBe(true);
   });
 });
 
@@ -199,13 +199,6 @@ describe('snappy frames', () => {
 });
 
 describe('zstd', () => {
-  it('works after repeated and concurrent loading', { tags: 'slow' }, async () => {
-    const bytes = Buffer.alloc(50_000, 'ab');
-    for (let round = 0; round < 5; round++)
-      for (const codec of await Promise.all([loadZstd(), loadZstd()]))
-        expect(codec.decompress(codec.compress(bytes), bytes.length)).toEqual(bytes);
-  });
-
   it('rejects a declared size above the limit', () => {
     const frame = Buffer.from('28b52ffda000000040010000', 'hex');
     expect(decompress(4, frame)).toMatchObject({ code: 'RECORD_TOO_LARGE' });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';
@@ -89,8 +89,8 @@ describe('openBatch', () => {
 });
 
 describe('encoding and decoding a batch', () => {
-  it('round-trips arbitrary records', { tags: 'slow' }, () => {
-    fc.assert(
+  it('round-trips arbitrary records', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(fc.array(record, { minLength: 1, maxLength: 20 }), (records) => {
         expect(decode(encode(records))).toEqual(records);
       }),

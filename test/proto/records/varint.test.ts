@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ByteReader } from '../../../proto/records/byte-reader.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
@@ -23,8 +23,8 @@ function reference(value: number): Buffer {
 }
 
 describe('varint encoding', () => {
-  it('matches the reference encoding and round-trips 32-bit values', () => {
-    fc.assert(
+  it('matches the reference encoding and round-trips 32-bit values', async () => {
+    await fc.assert(
       fc.property(int32, (value) => {
         const bytes = Buffer.alloc(5);
         const end = writeVarint(bytes, value, 0);
@@ -37,8 +37,8 @@ describe('varint encoding', () => {
     );
   });
 
-  it('matches the reference encoding and round-trips safe 64-bit values', () => {
-    fc.assert(
+  it('matches the reference encoding and round-trips safe 64-bit values', async () => {
+    await fc.assert(
       fc.property(safe, (value) => {
         const bytes = Buffer.alloc(10);
         const end = writeVarlong(bytes, value, 0);
@@ -69,8 +69,8 @@ describe('varint encoding', () => {
 });
 
 describe('int64 fields', () => {
-  it('round-trip safe integers and reject all others', () => {
-    fc.assert(
+  it('round-trip safe integers and reject all others', async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }), (value) => {
         const bytes = Buffer.alloc(8);
         bytes.writeBigInt64BE(value);
@@ -78,7 +78,7 @@ describe('int64 fields', () => {
         expect(readInt64(bytes, 0)).toBe(isSafe ? Number(value) : undefined);
       }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(safe, (value) => {
         const bytes = Buffer.alloc(8);
         writeInt64(bytes, value, 0);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type ErrorCode, errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import { decodeErrorDetails, encodeErrorDetails } from '../../../proto/rpc/error-details.ts';
@@ -7,8 +7,8 @@ import { errorToStatus, statusToError } from '../../../proto/rpc/status.ts';
 const codes = Object.keys(errorTable) as ErrorCode[];
 
 describe('gRPC status conversion', () => {
-  it('round-trips all fields of any error', () => {
-    fc.assert(
+  it('round-trips all fields of any error', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...codes),
         fc.string({ maxLength: 100 }),
@@ -83,11 +83,11 @@ describe('gRPC status conversion', () => {
     expect(bytes).toBeLessThan(7 * 1024);
   });
 
-  it('ignores corrupt details without throwing', () => {
+  it('ignores corrupt details without throwing', async () => {
     const whole = errorToStatus(
       new HighwaterError('NOT_LEADER', 'm', { details: { leader: 3 } }),
     ).details;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 60 }),
         fc.nat(whole?.length ?? 0),

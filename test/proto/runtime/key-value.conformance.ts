@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type {
@@ -173,22 +173,19 @@ export function keyValueConformance(make: () => Promise<KeyValueUnderTest>): voi
     );
     const { store } = await start('unsynced');
     await fc.assert(
-      fc.asyncProperty(
-        fc.array(fc.array(change, { maxLength: 6 }), { maxLength: 6 }),
-        async (all) => {
-          const model = new Map<string, string>();
-          await store.commit([
-            { table: 'log', key: bytes('\x00'), removeTo: bytes('\xff'.repeat(9)) },
-          ]);
-          const commits = all.map((changes) => {
-            for (const each of changes) applyToModel(model, each);
-            return store.commit(changes.map(changeOf));
-          });
-          await Promise.all(commits);
-          const expected = [...model].sort(([a], [b]) => (a < b ? -1 : 1));
-          expect(textOf(store.range('log', {}))).toEqual(expected.map(([k, v]) => `${k}=${v}`));
-        },
-      ),
+      fc.property(fc.array(fc.array(change, { maxLength: 6 }), { maxLength: 6 }), async (all) => {
+        const model = new Map<string, string>();
+        await store.commit([
+          { table: 'log', key: bytes('\x00'), removeTo: bytes('\xff'.repeat(9)) },
+        ]);
+        const commits = all.map((changes) => {
+          for (const each of changes) applyToModel(model, each);
+          return store.commit(changes.map(changeOf));
+        });
+        await Promise.all(commits);
+        const expected = [...model].sort(([a], [b]) => (a < b ? -1 : 1));
+        expect(textOf(store.range('log', {}))).toEqual(expected.map(([k, v]) => `${k}=${v}`));
+      }),
       { numRuns: 60 },
     );
   });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { describeLifecycle } from '../link/lifecycle-conformance.ts';
@@ -217,7 +217,7 @@ describe('MemoryNetwork faults', () => {
 
   test('the same seed and the same calls give the same run', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.integer({ min: 0, max: 1_000_000 }), async (seed) => {
+      fc.property(fc.integer({ min: 0, max: 1_000_000 }), async (seed) => {
         const runs = [await trace(seed), await trace(seed)];
         expect(runs[0]).toEqual(runs[1]);
       }),

@@ -30,7 +30,7 @@ export async function expectNoLeaseDuringFence(): Promise<void> {
   const { leaderEpoch } = replica;
   for (let ms = 0; ms < 3_000; ms += 10) {
     await s.time.advance(10);
-    const isReplaced = replica.isLeader && replica.leaderEpoch === leaderEpoch;
+    const isReplaced: boolean = replica.isLeader && replica.leaderEpoch === leaderEpoch;
     ok(!isReplaced || !replica.hasValidLease(), 'a replaced leader has a lease');
   }
   ok(s.world.reached.has('broker-fenced'), 'the broker was never fenced');

@@ -81,7 +81,7 @@ describe('LossyFileSystem', () => {
     await file.write([Buffer.from('unsynced')], 7);
     console.log(await file.size());
     setInterval(() => {}, 1000);`;
-    const args = ['--import', 'tsx', '--input-type=module', '-e', script, `${root}/a`];
+    const args = ['--input-type=module', '-e', script, `${root}/a`];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const [output] = (await once(child.stdout, 'data')) as [Buffer];
     expect(String(output).trim()).toBe('15');

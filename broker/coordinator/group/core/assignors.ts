@@ -8,7 +8,6 @@
  */
 
 import { binarySearch } from '../../../../proto/model/binary-search.ts';
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
@@ -78,7 +77,7 @@ function byTopic<Cohort>(cohorts: ReadonlyMap<readonly AssignableTopic[], Cohort
  */
 function assignRange(candidates: readonly Candidate[]): Targets {
   const targets = new Map(candidates.map(({ memberId }) => [memberId, new Set<PartitionKey>()]));
-  for (const { topic, cohorts } of byTopic(groupBy(candidates, ({ topics }) => topics))) {
+  for (const { topic, cohorts } of byTopic(Map.groupBy(candidates, ({ topics }) => topics))) {
     const subscribers = cohorts.reduce((sum, { length }) => sum + length, 0);
     let [at, earlier] = [0, 0];
     for (const cohort of cohorts) {
@@ -134,7 +133,7 @@ function assignUniform(candidates: readonly Candidate[]): Targets {
     idSets.set(topics, topicIds);
     return { candidate, rank, topicIds, assigned: new Map(), offered: new Queue(), load: 0 };
   });
-  const cohorts = groupBy(assignees, ({ candidate }) => candidate.topics);
+  const cohorts = Map.groupBy(assignees, ({ candidate }) => candidate.topics);
   const topics = byTopic(cohorts);
   const counts = new Map(topics.map(({ topic }) => [topic.topicId, topic.partitions]));
   const retained = retainPrevious(assignees, counts);

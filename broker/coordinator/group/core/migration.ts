@@ -9,7 +9,6 @@
  * Neither conversion moves a partition or fences a member, so commits keep working through both.
  */
 
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import { type PartitionKey, parsePartitionKey, partitionKey } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import {
@@ -313,7 +312,7 @@ function allSupport(members: readonly Member[], protocol: string): boolean {
 
 /** Leaves out partitions that do not exist. */
 function toKeys(named: readonly NamedPartitions[], catalog: TopicCatalog): Set<PartitionKey> {
-  const byName = groupBy(named, ({ topic }) => topic);
+  const byName = Map.groupBy(named, ({ topic }) => topic);
   const keys = new Set<PartitionKey>();
   for (const topic of catalog.resolve({ topics: [...byName.keys()], pattern: '' }))
     for (const partition of byName.get(topic.name)?.flatMap(({ partitions }) => partitions) ?? [])
@@ -322,7 +321,7 @@ function toKeys(named: readonly NamedPartitions[], catalog: TopicCatalog): Set<P
 }
 
 function encodeHeld(held: readonly [PartitionKey, Ownership][], catalog: TopicCatalog): Buffer {
-  const byTopic = groupBy(
+  const byTopic = Map.groupBy(
     held.map(([key]) => parsePartitionKey(key)),
     ({ topicId }) => catalog.nameOf(topicId),
   );

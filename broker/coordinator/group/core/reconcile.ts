@@ -3,7 +3,6 @@
  * assigned to its new owner only after the old one has released it.
  */
 
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import { type PartitionKey, parsePartitionKey, type TopicId } from '../../../../proto/model/ids.ts';
 import { type AssignableTopic, assign, type Candidate } from './assignors.ts';
 import type {
@@ -212,10 +211,12 @@ function capSubscriptions(
   for (const topic of topics.values())
     take(topic, Math.min(topic.partitions, targeted.get(topic.topicId) ?? 0));
   for (const topic of topics.values()) take(topic, topic.partitions);
-  return [...groupBy(candidates, (candidate) => candidate.topics)].flatMap(([wanted, alike]) => {
-    const trimmed = wanted.map((topic) => taken.get(topic.topicId) ?? topic);
-    return alike.map((candidate) => ({ ...candidate, topics: trimmed }));
-  });
+  return [...Map.groupBy(candidates, (candidate) => candidate.topics)].flatMap(
+    ([wanted, alike]) => {
+      const trimmed = wanted.map((topic) => taken.get(topic.topicId) ?? topic);
+      return alike.map((candidate) => ({ ...candidate, topics: trimmed }));
+    },
+  );
 }
 
 function distinctTopics(

@@ -9,7 +9,6 @@ import {
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { isTopicName, topicNameExpected } from '../../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import { type NodeId, nodeId } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
@@ -187,7 +186,7 @@ async function describeConfigs(
 
 /** Combines the requests for one resource, because each repetition would enlarge the response. */
 function mergeRepeated(resources: RequestOf<typeof describeConfigsApi>['resources']) {
-  return Array.from(groupBy(resources, nameOf).values(), (repeated) => {
+  return Array.from(Map.groupBy(resources, nameOf).values(), (repeated) => {
     const [first] = repeated;
     invariant(first !== undefined, 'a group has at least one item');
     const keys = repeated.map(({ configurationKeys }) => configurationKeys ?? []);

@@ -5,7 +5,6 @@ import {
   describeUserScramCredentialsApi,
 } from '../../../../proto/kafka/messages/security.ts';
 import type { RequestOf } from '../../../../proto/kafka/schema.ts';
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import {
   isScramMechanism,
   type UserCredential,
@@ -77,7 +76,7 @@ function alterationsByUser({ deletions, upsertions }: AlterRequest): [string, Al
 function groupByName<Item extends { readonly name: string }>(
   items: readonly Item[],
 ): [string, Item[]][] {
-  return [...groupBy(items, ({ name }) => name)];
+  return [...Map.groupBy(items, ({ name }) => name)];
 }
 
 function toChange(

@@ -7,7 +7,6 @@ import {
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import type { OffsetRange } from '../../../../proto/model/delivery.ts';
 import { errorToFailure, type Failure } from '../../../../proto/model/failure.ts';
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import {
   type PartitionKey,
   type PartitionNumber,
@@ -196,7 +195,7 @@ class ShareExchange {
 
   #finish(): Response {
     if (this.#epoch === sessionEpochs.close) releaser(this.#api, this.#context, this.#worker)();
-    const byTopic = groupBy([...this.#results.values()], ({ topicId }) => topicId);
+    const byTopic = Map.groupBy([...this.#results.values()], ({ topicId }) => topicId);
     return {
       acquisitionLockTimeoutMs: this.#lockMs,
       responses: Array.from(byTopic, ([topicId, partitions]) => ({ topicId, partitions })),

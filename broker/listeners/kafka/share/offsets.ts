@@ -8,7 +8,6 @@ import {
 } from '../../../../proto/kafka/messages/share-groups.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import type { PartitionNumber, TopicId } from '../../../../proto/model/ids.ts';
 import type { Offset } from '../../../../proto/model/offset.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
@@ -69,7 +68,7 @@ async function describeOffsets(
     if (HighwaterError.from(error).code !== 'UNKNOWN_QUEUE') throw error;
     return [];
   });
-  const byTopic = groupBy(all, ({ topic }) => topic);
+  const byTopic = Map.groupBy(all, ({ topic }) => topic);
   const byPartition = new Map(all.map((entry) => [`${entry.topic}/${entry.partition}`, entry]));
   const wanted =
     topics ??

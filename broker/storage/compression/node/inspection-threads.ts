@@ -10,7 +10,7 @@ import {
   restoreBuffer,
 } from '../inspection.ts';
 
-/** An idle thread is stopped, because the WebAssembly codec never shrinks its heap. */
+/** An idle thread is stopped, because each has a heap of its own. */
 const idleMs = 30_000;
 
 /** Runs each job on an idle thread, or on a new one. Callers limit how many run at once. */

@@ -22,7 +22,7 @@ async function compress(job: CompressionJob): Promise<void> {
   await loadCodecOf(job);
   const compressed = compressRecords({ ...job, bytes: restoreBuffer(job.bytes) });
   const bytes = compressed && new Uint8Array(compressed);
-  parentPort?.postMessage(bytes, bytes && [bytes.buffer]);
+  parentPort?.postMessage(bytes, bytes ? [bytes.buffer] : []);
 }
 
 parentPort?.on(

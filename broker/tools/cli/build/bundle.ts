@@ -27,14 +27,17 @@ const { metafile } = await build({
   packages: 'external',
   platform: 'node',
   format: 'esm',
-  target: 'node20',
+  target: 'node26',
   metafile: true,
 });
 // Chunks are named by content hash, so stale ones would pile up and be packed. Remove only those,
 // since a running cluster may still load the current ones.
 for (const name of readdirSync(packagePath(`dist/${chunkDirectory}`))) {
   const chunk = `dist/${chunkDirectory}/${name}`;
-  if (!(chunk in metafile.outputs)) rmSync(packagePath(chunk));
+  if (chunk in metafile.outputs) continue;
+  rmSync(packagePath(chunk));
+  // Node never removes a file from the command's compile cache.
+  rmSync(packagePath('dist/.cache'), { recursive: true, force: true });
 }
 chmodSync(packagePath('dist/broker/tools/cli/highwater.cjs'), 0o755);
 

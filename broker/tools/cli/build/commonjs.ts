@@ -5,7 +5,7 @@ export const commonJsOptions: BuildOptions = {
   bundle: true,
   platform: 'node',
   format: 'cjs',
-  target: 'node20',
+  target: 'node26',
   supported: { 'dynamic-import': false },
   define: { 'import.meta.url': 'libraryUrl' },
   banner: {

@@ -56,11 +56,12 @@ export const AsyncResource = { bind: <Callback>(callback: Callback): Callback =>
 export class AsyncLocalStorage {
   readonly run = unsupported('A transaction callback');
   readonly getStore = this.run;
-  readonly disable = this.run;
 }
 
 export const gzipSync = unsupported('gzip');
 export const gunzipSync = unsupported('gzip');
+export const zstdCompressSync = unsupported('zstd');
+export const zstdDecompressSync = unsupported('zstd');
 export const createHmac = unsupported('Password hashing');
 export const pbkdf2 = unsupported('Password hashing');
 export const promisify = unsupported('Password hashing');

@@ -1,7 +1,5 @@
 /** Decides whether a partition may be copied further, which offsets a group gets, and when to promote. */
 
-import { groupBy } from '../../../../proto/model/group-by.ts';
-
 /** The offsets of a partition on one side. */
 export interface Bounds {
   readonly start: number;
@@ -72,7 +70,7 @@ export function judgeBounds(source: Bounds, mirror: Bounds): Stop | undefined {
 
 /** Says for each topic how much the source has deleted from the start of its partitions. */
 export function describeDeletedPrefixes(partitions: readonly PartitionState[]): string[] {
-  return [...groupBy(partitions, ({ topic }) => topic)].flatMap(([topic, own]) => {
+  return [...Map.groupBy(partitions, ({ topic }) => topic)].flatMap(([topic, own]) => {
     const count = own.reduce((sum, { source }) => sum + source.start, 0);
     if (count === 0) return [];
     return `topic "${topic}" starts where its source does, which has deleted ${count} of its offsets`;

@@ -19,7 +19,6 @@ import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/imag
 import { type Degradation, record } from '../../../../proto/metadata/records.ts';
 import { degradationCauses, describeDegradation } from '../../../../proto/model/degradation.ts';
 import { hasLevel2 } from '../../../../proto/model/feature-levels.ts';
-import { groupBy } from '../../../../proto/model/group-by.ts';
 import type { NodeId, StorageId } from '../../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../../proto/model/offset.ts';
 import { type DiskSlack } from '../../../raft/core/inputs.ts';
@@ -274,7 +273,7 @@ function shareOfMachines(
   isWell: (seen: Observation) => boolean,
 ): number {
   const live = [...brokers.values()].filter(({ disk }) => disk !== undefined);
-  const machines = [...groupBy(live, ({ machine }) => machine).values()];
+  const machines = [...Map.groupBy(live, ({ machine }) => machine).values()];
   return machines.filter((shards) => shards.every(isWell)).length / machines.length;
 }
 

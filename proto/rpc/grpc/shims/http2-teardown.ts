@@ -36,8 +36,8 @@ export function deferDestroyOnDeno(session: { destroy(...args: readonly unknown[
  * Calls `reset`, which must close the stream, from an immediate.
  *
  * Microtasks run inside the callbacks of Node's HTTP/2 parser, and a reset makes Node send at once.
- * Inside the callback for a stream that the peer has reset, Node 20.20 then sends empty frames
- * until it runs out of memory, or aborts.
+ * Inside the callback for a stream that the peer has reset, Node then sends empty frames until it
+ * runs out of memory, or aborts. Version 26.15 still does.
  */
 export function resetSoon(stream: object, reset: () => void): void {
   setImmediate(() => (stream instanceof Writable ? resetBeforeEnd(stream, reset) : reset()));

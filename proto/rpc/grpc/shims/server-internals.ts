@@ -191,7 +191,7 @@ export function askToLeave(session: ServerSession): void {
 }
 
 /**
- * Prevents a remotely triggered crash in Node 20.20. Node replies to a GOAWAY with its own, which
+ * Prevents a remotely triggered crash, last seen in Node 26.15. It replies to a GOAWAY with its own, which
  * frees all later streams when it is sent. If such a stream arrives first, Node sends the reply
  * from inside the parser, which then writes to the freed stream. With the maximum stream ID, the
  * reply frees nothing, and Node still rejects new streams.

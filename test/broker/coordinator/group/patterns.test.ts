@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { compilePattern, PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { type MetadataImage, topicNamed } from '../../../../proto/metadata/image.ts';
@@ -78,9 +78,9 @@ describe('compilePattern', () => {
   const part = fc.tuple(atom, fc.constantFrom('', '*', '+', '?')).map((two) => two.join(''));
   const text = fc.array(part, { minLength: 1, maxLength: 5 }).map((parts) => parts.join(''));
 
-  it('agrees with JavaScript regular expressions', { tags: 'slow' }, () => {
+  it('agrees with JavaScript regular expressions', { tags: 'slow' }, async () => {
     const names = fc.array(fc.constantFrom('a', 'b', 'c', '1'), { maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, names, (pattern, letters) => {
         const name = letters.join('');
         const compiled = compilePattern(pattern);

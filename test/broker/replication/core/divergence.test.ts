@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   compareTail,
@@ -76,8 +76,8 @@ describe('log divergence between follower and leader', () => {
     expect(truncationPoint(follower, { epoch: leaderEpoch(1), endOffset: offset(5) })).toBe(5);
   });
 
-  it('repeated truncation ends at exactly the common prefix', () => {
-    fc.assert(
+  it('repeated truncation ends at exactly the common prefix', async () => {
+    await fc.assert(
       fc.property(twoLogs, ({ common, leader, follower }) => {
         expect(reconcile(follower, leader).left).toEqual(common);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type CompactionInput,
@@ -47,8 +47,8 @@ describe('planCompaction', () => {
 });
 
 describe('groupSegments', () => {
-  it('puts each segment in exactly one group, within the size limit', () => {
-    fc.assert(
+  it('puts each segment in exactly one group, within the size limit', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 150 }), { maxLength: 30 }), (sizes) => {
         const groups = groupSegments(
           sizes.map((bytes) => ({ bytes })),

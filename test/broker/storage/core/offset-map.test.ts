@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { OffsetMap } from '../../../../broker/storage/core/offset-map.ts';
 
@@ -6,9 +6,9 @@ const secret = Int32Array.of(1, 2, 3, 4);
 const keyOf = (text: string) => ({ bytes: Buffer.from(text), from: 0, to: text.length });
 
 describe('OffsetMap', () => {
-  it('behaves like a plain map with room for one key per 20 bytes', () => {
+  it('behaves like a plain map with room for one key per 20 bytes', async () => {
     const keys = fc.array(fc.nat(300).map(String), { minLength: 300, maxLength: 400 });
-    fc.assert(
+    await fc.assert(
       fc.property(keys, fc.constantFrom(0, 2 ** 52), (list, baseOffset) => {
         const map = new OffsetMap({ maxBytes: 100 * 20, maxKeys: list.length }, secret);
         const model = new Map<string, number>();

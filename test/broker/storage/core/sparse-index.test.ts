@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { SparseIndex } from '../../../../broker/storage/core/sparse-index.ts';
 
 describe('SparseIndex', () => {
-  it('never points past the target batch, even if it started mid-segment', () => {
-    fc.assert(
+  it('never points past the target batch, even if it started mid-segment', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.record({ bytes: fc.integer({ min: 61, max: 90_000 }), time: fc.nat(1000) })),
         fc.nat(),

@@ -6,7 +6,7 @@ import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { BatchBuilder, unsequenced } from '../../../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../../../proto/records/batch-header.ts';
-import { loadZstd } from '../../../../proto/records/compression/zstd.ts';
+import { zstdCodec } from '../../../../proto/records/compression/zstd.ts';
 import type { RecordCursor } from '../../../../proto/records/record-cursor.ts';
 import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
@@ -220,7 +220,7 @@ describe('dumpLog', () => {
     await world.start();
     const builder = new BatchBuilder({ maxBytes: 10_000 });
     for (const value of ['a', 'b', 'c']) builder.append(1, null, value.repeat(1_000));
-    const bytes = builder.seal({ ...unsequenced, codec: await loadZstd() });
+    const bytes = builder.seal({ ...unsequenced, codec: zstdCodec });
     stampBatch(bytes, 0, { baseOffset: offset(0), leaderEpoch: leaderEpoch(0) });
     (await world.create()).append([bytes]);
     await world.settle();

@@ -5,7 +5,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { checkNodeVersion } from '../../../../broker/tools/cli/node-version.ts';
 import { builtCommand } from '../../../support/built-command.ts';
 import { ProcessCluster } from '../../../support/process-cluster.ts';
 import { readProjectFile } from '../../../support/repository.ts';
@@ -25,8 +24,13 @@ describe('bundled CLI', () => {
     expect(await loadedLibraries('topic', 'list')).not.toContain('lmdb');
   });
 
-  it('reports an unsupported Node version before using APIs that it lacks', async () => {
-    const fakeOldNode = `data:text/javascript,delete process.getBuiltinModule; Object.defineProperty(process.versions, 'node', { value: '18.19.0' })`;
+  it('refuses a Node that is older than package.json allows, before using APIs that it lacks', async () => {
+    const { engines } = JSON.parse(readProjectFile('package.json')) as {
+      engines: { node: string };
+    };
+    const oldest = Number(engines.node.replace('>=', ''));
+    const older = `${oldest - 1}.9.0`;
+    const fakeOldNode = `data:text/javascript,delete process.getBuiltinModule; Object.defineProperty(process.versions, 'node', { value: '${older}' })`;
     const run = promisify(execFile)(process.execPath, [
       '--import',
       fakeOldNode,
@@ -34,7 +38,8 @@ describe('bundled CLI', () => {
       'version',
     ]);
     await expect(run).rejects.toMatchObject({
-      stderr: 'highwater: Node 20.19 or later is required, but this is 18.19.0\n',
+      code: 1,
+      stderr: `highwater: Node ${oldest} or later is required, but this is ${older}\n`,
     });
   });
 });
@@ -44,21 +49,6 @@ describe('highwater executable', () => {
   it.skipIf(process.platform === 'win32')('can be executed directly', async () => {
     const { stdout } = await promisify(execFile)(builtCommand, ['version']);
     expect(stdout).toMatch(/\d+\.\d+\.\d+/);
-  });
-});
-
-describe('checkNodeVersion', () => {
-  it('rejects exactly the versions below the minimum in package.json', () => {
-    const { engines } = JSON.parse(readProjectFile('package.json')) as {
-      engines: { node: string };
-    };
-    const [, major, minor] = /^>=(\d+)\.(\d+)\.0$/.exec(engines.node)?.map(Number) ?? [];
-    expect(checkNodeVersion(`${major}.${Number(minor) - 1}.5`)).toMatch(
-      /or later is required, but this is/,
-    );
-    expect(checkNodeVersion(`${Number(major) - 2}.99.0`)).toMatch(/this is 18\.99\.0/);
-    for (const fine of [`${major}.${minor}.0`, '22.0.0', '24.21.0', process.versions.node])
-      expect(checkNodeVersion(fine)).toBeUndefined();
   });
 });
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Recording } from '../../../../broker/tools/demo/recording.ts';
 import { detectStyle, Story, wrapText } from '../../../../broker/tools/demo/story.ts';
@@ -29,8 +29,8 @@ describe('demo terminal output', () => {
     expect(lines.join('')).not.toContain('\u001b');
   });
 
-  it('never prints a line longer than the terminal width', () => {
-    fc.assert(
+  it('never prints a line longer than the terminal width', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.stringMatching(/^[a-z]{1,12}$/), { minLength: 1, maxLength: 60 }),
         fc.integer({ min: 40, max: 120 }),
@@ -44,8 +44,8 @@ describe('demo terminal output', () => {
     );
   });
 
-  it('wraps between words and loses none', () => {
-    fc.assert(
+  it('wraps between words and loses none', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.stringMatching(/^\S{1,30}$/), { minLength: 1, maxLength: 40 }),
         fc.integer({ min: 5, max: 80 }),

@@ -3,14 +3,14 @@ import { createHash } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { bundleForWorker } from '../../../../broker/tools/cli/build/lab-worker.ts';
 import { BrowserBuffer } from '../../../../broker/tools/lab/browser/buffer.ts';
 import * as variants from '../../../../broker/tools/lab/browser/node-modules.ts';
 
 describe("the browser variants of Node's modules", () => {
-  it('encode, copy, compare and hash bytes as Node does', () => {
+  it('encode, copy, compare and hash bytes as Node does', async () => {
     const use = (Class: typeof Buffer, bytes: Uint8Array) => {
       const buffer = Class.from(bytes);
       const text = buffer.toString('base64url');
@@ -18,7 +18,7 @@ describe("the browser variants of Node's modules", () => {
       const copied = buffer.copy(target.subarray(1), 1);
       return [text, copied, target, Class.from(text, 'base64url').equals(bytes)];
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.string({ unit: 'grapheme' }), (bytes, text) => {
         expect(use(BrowserBuffer, bytes)).toEqual(use(Buffer, bytes));
         expect(variants.isUtf8(bytes)).toBe(isUtf8(bytes));

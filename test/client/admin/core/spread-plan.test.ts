@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { DescribedCluster, DescribedPartition } from '../../../../client/admin/core/layout.ts';
 import {
@@ -102,8 +102,8 @@ const roundRobin = [
 describe('replica balancing plan', () => {
   it('preserves replication factor and rack diversity, and adds replicas only to active brokers', {
     tags: 'slow',
-  }, () => {
-    fc.assert(
+  }, async () => {
+    await fc.assert(
       fc.property(anyLayout, (spec) => {
         const cluster = buildCluster(spec);
         for (const { from, to, partition } of planSpread(cluster).moves) {
@@ -119,8 +119,10 @@ describe('replica balancing plan', () => {
     );
   });
 
-  it('balances replica counts to within one, per topic and cluster-wide', { tags: 'slow' }, () => {
-    fc.assert(
+  it('balances replica counts to within one, per topic and cluster-wide', {
+    tags: 'slow',
+  }, async () => {
+    await fc.assert(
       fc.property(layouts(oneRack), (spec) => {
         const cluster = buildCluster({ ...spec, inactive: [], pinned: [] });
         const { topics } = applyMoves(cluster, planSpread(cluster).moves);
@@ -139,8 +141,8 @@ describe('replica balancing plan', () => {
   it.each([1, 2, 3])(
     'balances preferred leaders to within one at replication factor %i',
     { tags: 'slow' },
-    (factor) => {
-      fc.assert(
+    async (factor) => {
+      await fc.assert(
         fc.property(layouts(oneRack, factor), (spec) => {
           const cluster = buildCluster({ ...spec, inactive: [], pinned: [] });
           const { topics } = applyMoves(cluster, planSpread(cluster).moves);
@@ -157,8 +159,8 @@ describe('replica balancing plan', () => {
     },
   );
 
-  it('returns no moves after its plan has been applied', { tags: 'slow' }, () => {
-    fc.assert(
+  it('returns no moves after its plan has been applied', { tags: 'slow' }, async () => {
+    await fc.assert(
       fc.property(anyLayout, (spec) => {
         const cluster = buildCluster(spec);
         expect(planSpread(applyMoves(cluster, planSpread(cluster).moves)).moves).toEqual([]);
@@ -199,12 +201,14 @@ describe('replica balancing plan', () => {
     }
   });
 
-  it('puts each partition on as many machines as possible, in one pass', { tags: 'slow' }, () => {
+  it('puts each partition on as many machines as possible, in one pass', {
+    tags: 'slow',
+  }, async () => {
     const machineLists = fc.array(fc.constantFrom('w', 'x', 'y', 'z'), {
       minLength: 8,
       maxLength: 8,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(layouts(fc.constantFrom('a', 'b')), machineLists, (spec, machines) => {
         const { brokers, topics } = buildCluster({ ...spec, inactive: [], pinned: [] });
         const { moves } = planSpread({

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   decodeFinished,
@@ -8,8 +8,8 @@ import {
 import { formatCommitMetadata } from '../../../../client/consumer/offset-committer.ts';
 
 describe('finished-record encoding', () => {
-  it('round-trips any records within the look-ahead limit', () => {
-    fc.assert(
+  it('round-trips any records within the look-ahead limit', async () => {
+    await fc.assert(
       fc.property(
         fc.nat(),
         fc.array(fc.nat(maxLookAhead - 1), { size: 'medium' }),

@@ -1,16 +1,16 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { OffsetTracker } from '../../../../client/consumer/core/offset-tracker.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 
 describe('the committable offset of a consumer', () => {
-  it('never advances past an unhandled record, in any completion order', () => {
+  it('never advances past an unhandled record, in any completion order', async () => {
     const order = fc
       .uniqueArray(fc.nat(60), { minLength: 1 })
       .chain((offsets) =>
         fc.tuple(fc.constant(offsets.toSorted((a, b) => a - b)), fc.shuffledSubarray(offsets)),
       );
-    fc.assert(
+    await fc.assert(
       fc.property(order, ([offsets, handled]) => {
         const tracker = new OffsetTracker();
         for (const at of offsets) tracker.begin(offset(at), leaderEpoch(1), 0);

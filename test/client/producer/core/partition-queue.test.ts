@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
@@ -294,8 +294,8 @@ describe('producer partition queue under random faults', () => {
     return harness;
   }
 
-  it('never duplicates, reorders or misreports a record', () => {
-    fc.assert(
+  it('never duplicates, reorders or misreports a record', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120 }), (steps) => {
         const harness = run(steps);
         for (const [value, outcome] of harness.outcomes) {
@@ -306,9 +306,9 @@ describe('producer partition queue under random faults', () => {
     );
   });
 
-  it('keeps unaffected records ordered and free of duplicates when the leader loses data', () => {
+  it('keeps unaffected records ordered and free of duplicates when the leader loses data', async () => {
     const any = fc.oneof({ weight: 20, arbitrary: step }, { weight: 1, arbitrary: loss });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(any, { maxLength: 120 }), (steps) => {
         run(steps);
       }),

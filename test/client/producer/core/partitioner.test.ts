@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Partitioners } from 'kafkajs';
 import { describe, expect, it } from 'vitest';
 import {
@@ -20,10 +20,10 @@ describe('key partitioning', () => {
     expect(murmur2(Buffer.from([97, 98, 99]))).toBe(479470107);
   });
 
-  it('chooses the same partition as kafkajs', () => {
+  it('chooses the same partition as kafkajs', async () => {
     const kafkajs = Partitioners.DefaultPartitioner();
     const bytes = fc.uint8Array({ maxLength: 70 });
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, fc.integer({ min: 1, max: 1000 }), (key, count) => {
         const partitionMetadata = Array.from({ length: count }, (_, partitionId) => ({
           partitionErrorCode: 0,
@@ -39,8 +39,8 @@ describe('key partitioning', () => {
     );
   });
 
-  it('treats a string and its UTF-8 bytes alike at any length', () => {
-    fc.assert(
+  it('treats a string and its UTF-8 bytes alike at any length', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: 'grapheme', maxLength: 600 }), (key) => {
         expect(partitionForKey(key, 97)).toBe(partitionForKey(Buffer.from(key), 97));
       }),
@@ -73,11 +73,11 @@ describe('sticky partitioner', () => {
     expect(sticky.pick(1, () => 3)).toBe(0);
   });
 
-  it('eventually picks every partition when none has a backlog', () => {
+  it('eventually picks every partition when none has a backlog', async () => {
     const sticky = new StickyPartition();
     const seen = new Set<number>();
     let at = sticky.pick(7, () => 0);
-    for (const randomInt of fc.sample(fc.nat(), { seed: 1, numRuns: 200 })) {
+    for (const randomInt of await fc.sample(fc.nat(), { seed: 1, numRuns: 200 })) {
       sticky.switchFrom(at, evenly(7, randomInt));
       at = sticky.pick(7, () => 0);
       seen.add(at);
@@ -85,9 +85,9 @@ describe('sticky partitioner', () => {
     expect(seen.size).toBe(7);
   });
 
-  it('avoids the partitions of a stalled leader', () => {
+  it('avoids the partitions of a stalled leader', async () => {
     const leaders = 3;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: leaders, max: 60 }),
         fc.nat(),

@@ -1,15 +1,15 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decideGrants } from '../../../../client/reader/core/credit.ts';
 
 describe('fetch flow-control credit', () => {
-  it('never exceeds the prefetch limit by more than an eighth, including buffered bytes', () => {
+  it('never exceeds the prefetch limit by more than an eighth, including buffered bytes', async () => {
     const stream = fc.record({
       credit: fc.integer({ min: -500, max: 5_000 }),
       roundTripMs: fc.nat(20),
     });
     const streams = fc.array(stream, { minLength: 1, maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         streams,
         fc.nat(10_000),
@@ -50,8 +50,8 @@ describe('fetch flow-control credit', () => {
     expect(overdrawn.credit + (grant?.bytes ?? 0)).toBe(256_000);
   });
 
-  it('is granted to every stream that has run out once the buffer is empty', () => {
-    fc.assert(
+  it('is granted to every stream that has run out once the buffer is empty', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 8 }),
         fc.integer({ min: 8, max: 10_000 }),

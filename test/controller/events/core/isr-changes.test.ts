@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { withIsrChanges } from '../../../../controller/events/core/isr-changes.ts';
 import type { EventDraft, Outcome } from '../../../../controller/state/core/decision.ts';
@@ -42,9 +42,9 @@ describe('ISR changes in the event journal', () => {
 
   it("form an unbroken chain from a partition's first ISR to its last, whatever happens", {
     tags: 'slow',
-  }, () => {
+  }, async () => {
     const reasons = new Set<string>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(draws, { minLength: 30, maxLength: 80, size: 'max' }), (history) => {
         const world = worldWithOrders();
         const { topicId } = world.topic('orders');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isUpToDate, type LogEntry, LogView } from '../../../../controller/raft/core/log.ts';
 import { limits } from '../../../../proto/model/limits.ts';
@@ -18,8 +18,8 @@ const operation = fc.oneof(
 );
 
 describe('LogView', () => {
-  it('behaves like a plain array and leaves earlier views unchanged', () => {
-    fc.assert(
+  it('behaves like a plain array and leaves earlier views unchanged', async () => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 30 }), (operations) => {
         let log = LogView.from(start, []);
         let plain: LogEntry[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Input } from '../../../../controller/raft/core/inputs.ts';
 import type { MessageBody } from '../../../../controller/raft/core/messages.ts';
@@ -75,8 +75,8 @@ const input = fc.record({
 });
 
 describe('Raft step', () => {
-  it('never throws, lowers the term or commit index, or changes its vote on arbitrary messages', () => {
-    fc.assert(
+  it('never throws, lowers the term or commit index, or changes its vote on arbitrary messages', async () => {
+    await fc.assert(
       fc.property(fc.array(input, { maxLength: 40 }), fc.constantFrom(1, 3), (inputs, size) => {
         const disk = diskWith([{ kind: 'config', voters: voters.slice(0, size) }], [1]);
         let state = createMember({

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   isMajority,
@@ -18,8 +18,8 @@ function voters(count: number): Voter[] {
 }
 
 describe('Raft majorities', () => {
-  it('majorityReached returns the highest value that more than half of the voters have', () => {
-    fc.assert(
+  it('majorityReached returns the highest value that more than half of the voters have', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(50), { minLength: 1, maxLength: 7 }), (values) => {
         const configuration = { index: logIndex(1), voters: voters(values.length) };
         const valueById = new Map(configuration.voters.map(({ id }, at) => [id, values[at] ?? 0]));
@@ -40,8 +40,8 @@ describe('Raft majorities', () => {
     expect(isMajority(configuration, new Set(others.map(({ id }) => id)))).toBe(false);
   });
 
-  it('majorities of configurations that differ by one voter always overlap', () => {
-    fc.assert(
+  it('majorities of configurations that differ by one voter always overlap', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 6 }), fc.nat(127), fc.nat(255), (count, a, b) => {
         const all = voters(count + 1);
         const smaller = { index: logIndex(1), voters: all.slice(0, count) };

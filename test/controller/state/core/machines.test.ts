@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decideIntent } from '../../../../controller/state/core/brokers/intents.ts';
 import { decideReassignment } from '../../../../controller/state/core/reassignment.ts';
@@ -30,14 +30,14 @@ function placedOn(machines: string, replicas: readonly number[]): DecisionWorld 
 }
 
 describe('the machine rule', () => {
-  it('holds after every step of a random history', { tags: 'slow' }, () => {
+  it('holds after every step of a random history', { tags: 'slow' }, async () => {
     const layouts = fc.string({
       unit: fc.constantFrom('a', 'b', 'c', 'd'),
       minLength: 6,
       maxLength: 6,
     });
     const histories = fc.array(draws, { minLength: 30, maxLength: 120, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(layouts, histories, (machines, history) => {
         const world = worldOn(machines);
         world.createTopic('orders', { partitions: 3 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { deltaBetween } from '../../../../proto/metadata/delta.ts';
 import { emptyImage, type MetadataImage } from '../../../../proto/metadata/image.ts';
@@ -63,9 +63,9 @@ function plain(image: MetadataImage) {
 }
 
 describe('controller decisions on random request histories', () => {
-  it('preserve the replica set and epoch invariants', { timeout: 180_000 }, () => {
+  it('preserve the replica set and epoch invariants', { timeout: 180_000 }, async () => {
     const reached = new Map<string, number>();
-    fc.assert(
+    await fc.assert(
       fc.property(histories, (history) => {
         const checker = new InvariantChecker();
         const world = run(history, ({ image }) => checker.check(image));
@@ -106,8 +106,8 @@ describe('controller decisions on random request histories', () => {
     expect(expected.filter((kind) => !reached.has(kind))).toEqual([]);
   });
 
-  it('produce metadata images that survive a snapshot round trip', () => {
-    fc.assert(
+  it('produce metadata images that survive a snapshot round trip', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         const { image } = run(history, () => undefined);
         const records = decodeRecords(encodeRecords([...snapshotRecords(image)]));
@@ -119,8 +119,8 @@ describe('controller decisions on random request histories', () => {
     );
   });
 
-  it('produce metadata images that a delta from any earlier revision reproduces', () => {
-    fc.assert(
+  it('produce metadata images that a delta from any earlier revision reproduces', async () => {
+    await fc.assert(
       fc.property(histories, fc.nat(), (history, pick) => {
         const images: MetadataImage[] = [emptyImage];
         run(history, ({ image }) => {
@@ -147,8 +147,8 @@ describe('controller decisions on random request histories', () => {
     );
   });
 
-  it('are deterministic and write no records for rejections', () => {
-    fc.assert(
+  it('are deterministic and write no records for rejections', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         const world = new DecisionWorld([1, 2, 3, 4]);
         world.createTopic('orders', { partitions: 2, replicationFactor: 3 });
@@ -170,8 +170,8 @@ describe('controller decisions on random request histories', () => {
     );
   });
 
-  it('produce records that replay identically after encoding and decoding', () => {
-    fc.assert(
+  it('produce records that replay identically after encoding and decoding', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         const world = new DecisionWorld([1, 2, 3, 4]);
         let copy = world.image;

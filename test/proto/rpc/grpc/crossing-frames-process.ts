@@ -28,7 +28,7 @@ server.stream(chat, (stream) => ({
 const socket = connect(await server.listen('127.0.0.1', 0), '127.0.0.1');
 socket.on('error', () => {});
 let received = Buffer.alloc(0);
-socket.on('data', (chunk) => (received = Buffer.concat([received, chunk])));
+socket.on('data', (chunk: Buffer) => (received = Buffer.concat([received, chunk])));
 
 /** The next frame of a type; those before it are dropped. */
 async function next(type: number): Promise<Buffer> {

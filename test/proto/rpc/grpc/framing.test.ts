@@ -1,6 +1,6 @@
 import { PassThrough } from 'node:stream';
 import { Channel, ChannelCredentials, Metadata } from '@grpc/grpc-js';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { findHttp2Stream, writeDirectly } from '../../../../proto/rpc/grpc/shims/direct-write.ts';
 import { Rope, ropeSupport, verifyRopeSupport } from '../../../../proto/rpc/grpc/shims/rope.ts';
@@ -24,7 +24,7 @@ function expected(messages: readonly (readonly Uint8Array[])[]): Buffer {
 describe('batch framing', () => {
   it('writeDirectly produces valid gRPC frames and calls done once, asynchronously', async () => {
     await fc.assert(
-      fc.asyncProperty(batch, async (messages) => {
+      fc.property(batch, async (messages) => {
         const stream = new PassThrough();
         const chunks: Buffer[] = [];
         stream.on('data', (chunk: Buffer) => chunks.push(chunk));
@@ -43,8 +43,8 @@ describe('batch framing', () => {
     );
   });
 
-  it('zero-copy serialization (Rope) produces valid gRPC frames', () => {
-    fc.assert(
+  it('zero-copy serialization (Rope) produces valid gRPC frames', async () => {
+    await fc.assert(
       fc.property(batch, (messages) => {
         const rope = new Rope(messages);
         const framed = Buffer.alloc(rope.length + 5);

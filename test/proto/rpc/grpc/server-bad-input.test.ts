@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { seededRandom } from '../../../fuzz/random.ts';
@@ -144,7 +144,7 @@ describe('GrpcServer with malformed calls', () => {
     tags: 'slow',
   }, async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.constantFrom('/grpc.health.v1.Health/Check', '/grpc.health.v1.Health/Watch', chat.path),
         fc.uint8Array({ maxLength: 40 }),
         async (path, garbage) => {

@@ -43,7 +43,7 @@ describe('directory lock', () => {
     const script = `const { lockFile } = await import(${JSON.stringify(module)});
       console.log(lockFile(${JSON.stringify(path)}) === undefined ? 'refused' : 'held');
       setInterval(() => {}, 1000);`;
-    const args = ['--import', 'tsx', '--input-type=module', '-e', script];
+    const args = ['--input-type=module', '-e', script];
     const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     const [output] = (await once(holder.stdout, 'data')) as [Buffer];
     expect(String(output).trim()).toBe('held');

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type AssignableTopic,
@@ -43,8 +43,8 @@ describe('uniform assignor', () => {
     expect(lookups(2_000)).toBeLessThan(3 * 2_000);
   });
 
-  it('assigns every partition once, with counts that differ by at most one', () => {
-    fc.assert(
+  it('assigns every partition once, with counts that differ by at most one', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.nat(20), fc.nat(20), (count, a, b) => {
         const topics = [topic('a', a), topic('b', b)];
         const targets = [...assign('uniform', members(count, topics)).values()];
@@ -91,8 +91,8 @@ describe('uniform assignor', () => {
     );
   });
 
-  it('moves no partition between the remaining members when one leaves', () => {
-    fc.assert(
+  it('moves no partition between the remaining members when one leaves', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 2, max: 8 }), fc.integer({ min: 1, max: 40 }), (count, n) => {
         const topics = [topic('a', n)];
         const before = assign('uniform', members(count, topics));

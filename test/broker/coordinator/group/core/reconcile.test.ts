@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   emptyGroup,
@@ -156,8 +156,8 @@ const step = fc.oneof(
 );
 
 describe('group reconciliation', () => {
-  it('never assigns a partition twice, fences commits and converges under random operations', () => {
-    fc.assert(
+  it('never assigns a partition twice, fences commits and converges under random operations', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const model = new GroupModel();
         for (const item of steps) {

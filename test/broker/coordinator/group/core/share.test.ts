@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import { sharedPartitions } from '../../../../../broker/coordinator/group/core/share.ts';
-import { groupBy } from '../../../../../proto/model/group-by.ts';
 
 describe('sharedPartitions', () => {
   it.each([1, 32, 33, 100, 997])(
@@ -11,7 +10,7 @@ describe('sharedPartitions', () => {
           sharedPartitions(rank, members, partitions),
         );
         const counts = Array.from(
-          groupBy(arcs.flat(), (partition) => partition).values(),
+          Map.groupBy(arcs.flat(), (partition) => partition).values(),
           ({ length }) => length,
         );
         expect(counts).toHaveLength(partitions);

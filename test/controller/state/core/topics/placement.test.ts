@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { decideIntent } from '../../../../../controller/state/core/brokers/intents.ts';
 import { recordReports } from '../../../../../controller/state/core/elections/election-tracker.ts';
@@ -25,8 +25,8 @@ const settings = readTopicSettings(new Map());
 const layouts = fc.array(fc.constantFrom('a', 'b', 'c', 'd'), { minLength: 1, maxLength: 9 });
 
 describe('placeReplicas', () => {
-  it('balances leaders and replicas, and uses distinct brokers within a partition', () => {
-    fc.assert(
+  it('balances leaders and replicas, and uses distinct brokers within a partition', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 9 }),
         fc.integer({ min: 1, max: 5 }),
@@ -61,8 +61,8 @@ describe('placeReplicas', () => {
     );
   });
 
-  it('spreads each partition over as many racks as possible', () => {
-    fc.assert(
+  it('spreads each partition over as many racks as possible', async () => {
+    await fc.assert(
       fc.property(layouts, fc.integer({ min: 1, max: 5 }), (names, factor) => {
         const replicationFactor = Math.min(factor, names.length);
         const placed = placeReplicas(racks(names), {
@@ -196,8 +196,8 @@ describe('placement of second replicas', () => {
   it.each(Object.entries(shapes))(
     'spreads the leaderships of a failed broker as widely as racks allow: %s',
     { tags: 'slow' },
-    (_, sizesOf) => {
-      fc.assert(
+    async (_, sizesOf) => {
+      await fc.assert(
         fc.property(
           fc.integer({ min: 3, max: 12 }),
           fc.constantFrom(1, 2, 3, 12),
@@ -225,8 +225,8 @@ describe('placement of second replicas', () => {
       expect(takenOver(filled(3, 1, sizesOf(12)), 1)).toEqual([2, 2]);
   });
 
-  it('keeps leaders and replicas balanced across the cluster', () => {
-    fc.assert(
+  it('keeps leaders and replicas balanced across the cluster', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 3, max: 12 }),
         fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 12, maxLength: 20 }),
