@@ -119,12 +119,10 @@ export class Session {
   }
 
   #getOrAddTopic(topicId: TopicId): SessionTopic {
-    let topic = this.#topics.get(topicId);
-    if (topic === undefined) {
-      topic = { isSeen: false, partitions: new Map() };
-      this.#topics.set(topicId, topic);
-    }
-    return topic;
+    return this.#topics.getOrInsertComputed(topicId, () => ({
+      isSeen: false,
+      partitions: new Map(),
+    }));
   }
 
   #advance(

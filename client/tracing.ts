@@ -2,7 +2,6 @@
  * OpenTelemetry spans that follow the messaging conventions. `@opentelemetry/api` is an optional
  * peer, so its types must not appear in the exports of this module.
  */
-import { isNativeError } from 'node:util/types';
 import type * as Otel from '@opentelemetry/api';
 import { HighwaterError } from '../proto/model/errors.ts';
 import { findRecordError, headerPairs, type ProducerRecord } from './records/producer-record.ts';
@@ -219,7 +218,7 @@ async function endAfter<Result>(
   try {
     return await work();
   } catch (caught) {
-    const error = isNativeError(caught) ? caught : { name: '_OTHER', message: preview(caught) };
+    const error = Error.isError(caught) ? caught : { name: '_OTHER', message: preview(caught) };
     span.recordException(error);
     span.setAttribute('error.type', error instanceof HighwaterError ? error.code : error.name);
     span.setStatus({ code: api.SpanStatusCode.ERROR, message: error.message });

@@ -92,7 +92,7 @@ async function write(topic: string, load: WriteLoad): Promise<Sample> {
 /** Measures from the first value on, which leaves out joining the group. */
 async function read(topic: string, load: ReadLoad): Promise<Sample> {
   const meter = new Meter();
-  const last = signal();
+  const last = Promise.withResolvers<void>();
   const consumer = await adapter.consumer(topic, load, (value) => {
     meter.count(value);
     if (meter.tally.records === 1) meter.start();
@@ -107,7 +107,7 @@ async function read(topic: string, load: ReadLoad): Promise<Sample> {
 
 async function quiet(topic: string, { count, recordsPerSecond }: QuietLoad): Promise<Sample> {
   const [sent, received] = [new Meter(), new Meter()];
-  const [first, last] = [signal(), signal()];
+  const [first, last] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
   const latencies: number[] = [];
   const producer = await adapter.producer(topic, { senders: 1, batch: 1 });
   await producer.send(sent.count(nextValue()));
@@ -135,12 +135,6 @@ async function quiet(topic: string, { count, recordsPerSecond }: QuietLoad): Pro
   const mismatch = tallyMismatch(sent.tally, received.tally);
   if (mismatch !== undefined) throw new Error(mismatch);
   return { tally: sent.tally, figures };
-}
-
-function signal(): { promise: Promise<void>; resolve: () => void } {
-  let resolve = (): void => undefined;
-  const promise = new Promise<void>((settle) => (resolve = settle));
-  return { promise, resolve };
 }
 
 serveWorker(async (request: Request): Promise<Sample | undefined> => {

@@ -39,8 +39,7 @@ function bareSink(address: string, events: Events): Sink {
 }
 
 function highwaterSink(address: string, topicId: TopicId, events: Events): Sink {
-  const channel = channels.get(address) ?? connector.connect(address, 'bench');
-  channels.set(address, channel);
+  const channel = channels.getOrInsertComputed(address, () => connector.connect(address, 'bench'));
   let [requestId, acknowledged] = [0, 0];
   const stream = channel.stream(produceService.produceStream, {
     onMessage({ partitions: [result] }) {

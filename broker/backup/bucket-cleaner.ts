@@ -41,8 +41,7 @@ export async function cleanBucket(cleanup: Cleanup): Promise<void> {
   const inUse = new Set(tiered.map(archiveName));
   for (const archive of await listArchives(bucket.store)) {
     if (inUse.has(archive) || !garbage.mayHaveArchive(archive)) continue;
-    const keys: ArchiveKey[] = [];
-    for await (const key of listManifests(bucket.store, archive)) keys.push(key);
+    const keys = await Array.fromAsync(listManifests(bucket.store, archive));
     await forEachConcurrent(keys, concurrentLogs, (key) => removeIfGarbage(cleanup, key));
   }
 }

@@ -138,8 +138,7 @@ export class ClusterRows {
     changed: ReplicaRow[],
   ): void {
     const handle = this.#getHandle(topic.topicId);
-    const sent = this.#sentRows.get(handle) ?? new Map<string, ReplicaRow>();
-    this.#sentRows.set(handle, sent);
+    const sent = this.#sentRows.getOrInsert(handle, new Map());
     topic.partitions.forEach((partition, column) => {
       // The browser would drop a row for an unknown partition, and unchanged rows are not resent.
       if (!known.partitions.has(partitionNumber(partition))) return;

@@ -149,8 +149,7 @@ export class LiveFeed {
       const shown = this.#rows.restrict(state, (name) =>
         viewer.mayDescribe({ kind: 'topic', name }),
       );
-      const text = encoded.get(shown) ?? encodeEvent(shown);
-      encoded.set(shown, text);
+      const text = encoded.getOrInsertComputed(shown, () => encodeEvent(shown));
       const visible = rows.filter((event) => viewer.maySeeEvent(event));
       return visible.length > 0 || state === snapshot
         ? [text, encodeEvent({ kind: 'events', events: visible })]

@@ -10,8 +10,10 @@ export function mergeMetrics(textByNode: ReadonlyMap<number, string>): string {
       // A histogram's samples have suffixes, so a sample's own name counts only without a header.
       const headerName = /^# \w+ (\w+)/.exec(line)?.[1];
       name = headerName ?? name ?? line.slice(0, line.search(/[ {]/));
-      const metric = metrics.get(name) ?? { header: new Set<string>(), samples: [] };
-      metrics.set(name, metric);
+      const metric = metrics.getOrInsertComputed(name, () => ({
+        header: new Set<string>(),
+        samples: [],
+      }));
       if (headerName === undefined) metric.samples.push(withNodeLabel(line, node));
       else metric.header.add(line);
     }

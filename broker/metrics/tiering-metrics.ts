@@ -66,8 +66,7 @@ function totalsByTopic(node: NodeView): Map<string, TopicTotals> {
     const status = log.remote?.uploadStatus;
     if (status === undefined) continue;
     const name = node.image()?.topics.get(topicId)?.name ?? topicId;
-    const totals = topics.get(name) ?? { bytes: 0, lagRecords: 0, lagSeconds: 0, failing: 0 };
-    topics.set(name, totals);
+    const totals = topics.getOrInsert(name, { bytes: 0, lagRecords: 0, lagSeconds: 0, failing: 0 });
     totals.bytes += log.remote?.bytes ?? 0;
     totals.lagRecords += status.lagRecords;
     totals.lagSeconds = Math.max(totals.lagSeconds, status.lagMs / 1_000);

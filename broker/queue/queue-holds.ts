@@ -165,8 +165,9 @@ export class QueueHolds {
   #queuesOn({ name, settings }: TopicImage): readonly QueueImage[] {
     if (settings.queueExtensionMs === 0) return [];
     const { queues } = this.#options.metadata.image;
-    const byTopic = this.#queuesByTopic.get(queues) ?? indexByTopic(queues.values());
-    this.#queuesByTopic.set(queues, byTopic);
+    const byTopic = this.#queuesByTopic.getOrInsertComputed(queues, () =>
+      indexByTopic(queues.values()),
+    );
     return byTopic.get(name) ?? [];
   }
 }

@@ -87,8 +87,7 @@ export class CompactionQueue {
   offer(driver: PartitionDriver): void {
     const { clock, logs } = this.#options;
     const fresh = { driver, sinceMs: clock.now(), isScheduled: false, isBlocked: false };
-    const entry: Entry = this.#entries.get(logName(driver)) ?? fresh;
-    this.#entries.set(logName(driver), entry);
+    const entry = this.#entries.getOrInsert(logName(driver), fresh);
     entry.driver = driver;
     if (entry.isScheduled) return;
     const isSmall = driver.log.bytes <= smallLogSeconds * logs.limits.compactionBytesPerSecond;

@@ -141,9 +141,7 @@ const logConfigs = new WeakMap<TopicImage['settings'], LogConfig>();
 /** Returns the log configuration of a topic, as one object shared by all of its logs. */
 export function topicLogConfig(topic: TopicImage | undefined): LogConfig {
   if (topic === undefined) return defaultLogConfig;
-  const config = logConfigs.get(topic.settings) ?? makeLogConfig(topic);
-  logConfigs.set(topic.settings, config);
-  return config;
+  return logConfigs.getOrInsertComputed(topic.settings, () => makeLogConfig(topic));
 }
 
 function makeLogConfig({ name, settings }: TopicImage): LogConfig {

@@ -76,11 +76,10 @@ export class ConnectionPool {
     this.checkOpen();
     for (let index = 0; ; index++) {
       const key = `${purpose} ${address} ${index}`;
-      let shared = this.#channels.get(key);
-      if (shared === undefined) {
-        shared = new SharedChannel(this.#connect(address, purpose), this.headers);
-        this.#channels.set(key, shared);
-      }
+      const shared = this.#channels.getOrInsertComputed(
+        key,
+        () => new SharedChannel(this.#connect(address, purpose), this.headers),
+      );
       if (!shared.isFull) return shared;
     }
   }

@@ -64,13 +64,11 @@ export class ReachabilityMonitor {
     const broker = liveBrokerAt(address);
     if (broker === undefined) return void this.#streaks.delete(address);
     const nowMs = clock.now();
-    const streaks = this.#streaks.get(address) ?? new Map<string, FailureStreak>();
-    this.#streaks.set(address, streaks);
+    const streaks = this.#streaks.getOrInsert(address, new Map());
     const streak = extendStreak(streaks.get(purpose), broker, startedMs, nowMs);
     streaks.set(purpose, streak);
     const durationMs = nowMs - streak.sinceMs;
-    if (durationMs < warnAfterMs || [...streaks.values()].some(({ hasWarned }) => hasWarned))
-      return;
+    if (durationMs < warnAfterMs || streaks.values().some(({ hasWarned }) => hasWarned)) return;
     streak.hasWarned = true;
     const detail =
       error.code === 'CONNECTION_LOST' ? error.message : 'the request to the broker timed out';

@@ -337,9 +337,9 @@ class UncommittedWork {
   check(partitions: Iterable<OwnedPartition>): void {
     if (this.#lost.size === 0) return;
     const current = new Map(Array.from(partitions, (owned) => [owned.key, owned]));
-    const missed = [...this.#lost.values()].find(
-      (lost) => isAhead(lost, lost) && isAhead(lost, current.get(lost.key)),
-    );
+    const missed = this.#lost
+      .values()
+      .find((lost) => isAhead(lost, lost) && isAhead(lost, current.get(lost.key)));
     for (const [key, { tracker }] of this.#lost) if (tracker.inFlight === 0) this.#lost.delete(key);
     if (missed === undefined) return;
     this.#lost.delete(missed.key);

@@ -62,8 +62,10 @@ export class ListOffsetsBatcher {
    * Waits before a retry. Queries with the same signal wake together, so they are batched again.
    */
   backOff(failures: number, signal: AbortSignal): Promise<void> {
-    const shared = this.#backoffs.get(signal) ?? new SharedBackoff(this.#runtime, backoff, signal);
-    this.#backoffs.set(signal, shared);
+    const shared = this.#backoffs.getOrInsertComputed(
+      signal,
+      () => new SharedBackoff(this.#runtime, backoff, signal),
+    );
     return shared.wait(failures);
   }
 
@@ -90,7 +92,7 @@ function abortableResults(
   signal: AbortSignal | undefined,
 ): PendingRequest['results'] {
   if (signal === undefined) return pending.results;
-  const results = pending.resultsBySignal.get(signal) ?? raceAbort(pending.results, signal);
-  pending.resultsBySignal.set(signal, results);
-  return results;
+  return pending.resultsBySignal.getOrInsertComputed(signal, () =>
+    raceAbort(pending.results, signal),
+  );
 }

@@ -153,8 +153,7 @@ export class KafkaClient implements Disposable {
     maxVersion = lastVersionsByName[api.name] ?? api.versions[1],
   ): Promise<Decoded<Api['response']>> {
     if (this.#closed.signal.aborted) throw new HighwaterError('CLOSED', 'the client is closed');
-    const opening = this.#sessions.get(address) ?? this.#open(address);
-    this.#sessions.set(address, opening);
+    const opening = this.#sessions.getOrInsertComputed(address, () => this.#open(address));
     try {
       const session = await opening;
       return await withinTimeout(

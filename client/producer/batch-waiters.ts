@@ -117,7 +117,7 @@ export class SendBatchWaiter implements GroupWaiter {
   readonly promise: Promise<SentBatch>;
   readonly #count: number;
   readonly #ranges: WrittenRange[] = [];
-  #settle: { resolve: (sent: SentBatch) => void; reject: (error: HighwaterError) => void };
+  readonly #settle = Promise.withResolvers<SentBatch>();
   #written = 0;
   #failed = 0;
   #error: HighwaterError | undefined;
@@ -125,10 +125,7 @@ export class SendBatchWaiter implements GroupWaiter {
 
   constructor(count: number) {
     this.#count = count;
-    this.#settle = { resolve: () => {}, reject: () => {} };
-    this.promise = new Promise((resolve, reject) => {
-      this.#settle = { resolve, reject };
-    });
+    this.promise = this.#settle.promise;
     this.#settleIfComplete();
   }
 

@@ -117,13 +117,14 @@ export class EncodingQueue {
         );
       return all;
     });
-    let fail: (error: HighwaterError) => void = () => undefined;
-    const turn = new Promise<readonly ProducerRecord[]>((resolve, reject) => {
-      fail = reject;
-      Promise.all([encoded, earlier])
-        .then(() => this.#accumulator.awaitCapacity())
-        .then(() => resolve(encoded), reject);
-    });
+    const {
+      promise: turn,
+      resolve,
+      reject: fail,
+    } = Promise.withResolvers<readonly ProducerRecord[]>();
+    Promise.all([encoded, earlier])
+      .then(() => this.#accumulator.awaitCapacity())
+      .then(() => resolve(encoded), fail);
     const timer = this.#clock.after(this.#settings.deliveryTimeoutMs, () => fail(timeoutError()));
     this.#waiting.add(fail);
     this.#bytes += bytes;

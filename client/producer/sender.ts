@@ -245,8 +245,7 @@ export class Sender {
   #warnIfStalled({ queue, topic, partition }: PartitionProducer, nowMs: number): void {
     const [batch] = queue.batches();
     if (batch === undefined) return;
-    const sinceMs = this.#headSinceMs.get(batch) ?? nowMs;
-    this.#headSinceMs.set(batch, sinceMs);
+    const sinceMs = this.#headSinceMs.getOrInsert(batch, nowMs);
     if (nowMs - sinceMs < stallMs) return;
     this.#context.log.warnPeriodically(
       'HIGHWATER_SEND_STALLED',

@@ -1,5 +1,5 @@
 /** The values that JSON does not carry as they are. A date is restored, and the others are refused. */
-import { isDate, isNativeError } from 'node:util/types';
+import { isDate } from 'node:util/types';
 import { type Issue, keysOf, schemaError, valueAt } from './value-errors.ts';
 
 type Fields = Record<PropertyKey, unknown>;
@@ -55,7 +55,7 @@ function findLoss(value: unknown, hasSchema: boolean, isInList: boolean): string
   const isBinary = ArrayBuffer.isView(value);
   if (!isBinary && typeof (value as Fields)['toJSON'] === 'function') return undefined;
   const type = Object.prototype.toString.call(value).slice(8, -1);
-  const hasFields = !isBinary && !isNativeError(value) && Object.keys(value as object).length > 0;
+  const hasFields = !isBinary && !Error.isError(value) && Object.keys(value as object).length > 0;
   if (type === 'Object' || (hasFields && type !== 'Promise')) return undefined;
   return `JSON cannot store a value of type ${type}; send ${replacements[type] ?? 'a plain object, list or string'}`;
 }

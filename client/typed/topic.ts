@@ -1,6 +1,6 @@
 /** Topic definitions, which convert between typed records and the bytes that brokers store. */
 import { inspect } from 'node:util';
-import { isNativeError, isUint8Array } from 'node:util/types';
+import { isUint8Array } from 'node:util/types';
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicConfig } from '../../proto/model/topic-config.ts';
@@ -386,5 +386,5 @@ function throwUndecodable(
 }
 
 function reasonOf(cause: unknown): string {
-  return isNativeError(cause) ? cause.message : preview(cause);
+  return Error.isError(cause) ? cause.message : preview(cause);
 }

@@ -2,7 +2,7 @@
  * The errors of codecs and schemas. They reach logs, traces and dead letters, so they name the field
  * and the rule, but not the value, which may be personal data.
  */
-import { isNativeError, isUint8Array } from 'node:util/types';
+import { isUint8Array } from 'node:util/types';
 import { preview, truncate } from '../validation.ts';
 
 export interface Issue {
@@ -44,7 +44,7 @@ export function schemaError(issues: readonly Issue[], input: unknown): Error {
 
 /** Returns the error with the offending values in it, if this module had left them out. */
 export function revealValues(error: unknown): unknown {
-  return (isNativeError(error) ? revealing.get(error)?.() : undefined) ?? error;
+  return (Error.isError(error) ? revealing.get(error)?.() : undefined) ?? error;
 }
 
 function issuesError(

@@ -216,8 +216,9 @@ export function topicsUnderDefaults(
   const followers = topics.values().filter(({ isInternal }) => !isInternal);
   return followers.map((before) => {
     const key = before.config.size === 0 ? '' : JSON.stringify([...before.config]);
-    const settings = parsed.get(key) ?? readTopicSettings(before.config, defaults);
-    parsed.set(key, settings);
+    const settings = parsed.getOrInsertComputed(key, () =>
+      readTopicSettings(before.config, defaults),
+    );
     return { before, after: { ...before, settings } };
   });
 }

@@ -26,8 +26,7 @@ const addedPairs = new WeakMap<Brokers, readonly number[]>();
 
 /** The pairs in the best placement of `count` replicas. Infinity unless every broker names its rack. */
 export function fewestRackPairs(brokers: Brokers, count: number): number {
-  const added = addedPairs.get(brokers) ?? pairsAddedByEachMachine(brokers);
-  addedPairs.set(brokers, added);
+  const added = addedPairs.getOrInsertComputed(brokers, () => pairsAddedByEachMachine(brokers));
   if (count > added.length) return Infinity;
   return added.slice(0, count).reduce((sum, pairs) => sum + pairs, 0);
 }

@@ -161,8 +161,7 @@ class ClientUnary<Request, Response> implements ClientTransportListener {
       new HighwaterError('CANCELLED', 'the request was cancelled by its abort signal', { cause }),
     );
   };
-  #resolve: (response: Response) => void = () => {};
-  #reject: (error: HighwaterError) => void = () => {};
+  readonly #outcome = Promise.withResolvers<Response>();
   /**
    * Why this side cancelled the call. The status that follows shows whether the request was sent.
    */
@@ -177,10 +176,7 @@ class ClientUnary<Request, Response> implements ClientTransportListener {
   ) {
     this.#method = method;
     this.#options = options;
-    this.promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve;
-      this.#reject = reject;
-    });
+    this.promise = this.#outcome.promise;
     const { headers, timeoutMs, signal } = options.call;
     this.#transport = options.open({ path: method.path, headers: headers ?? {}, timeoutMs }, this);
     this.#timer = options.clock.after(timeoutMs, () =>
@@ -218,25 +214,25 @@ class ClientUnary<Request, Response> implements ClientTransportListener {
     this.#isClosed = true;
     this.#timer.cancel();
     this.#options.call.signal?.removeEventListener('abort', this.#onAbort);
-    if (this.#cause !== undefined) this.#reject(markNotWrittenIf(!wasSent, this.#cause));
-    else if (status.code !== 0) this.#reject(statusToError(status, wasSent));
+    if (this.#cause !== undefined) this.#outcome.reject(markNotWrittenIf(!wasSent, this.#cause));
+    else if (status.code !== 0) this.#outcome.reject(statusToError(status, wasSent));
     else this.#decode(this.#response);
     this.#options.onClosed(this);
   }
 
   #decode(response: Buffer | undefined): void {
     if (response === undefined) {
-      this.#reject(
+      this.#outcome.reject(
         new HighwaterError('INTERNAL', 'the server ended a unary call without a response'),
       );
       return;
     }
     try {
-      this.#resolve(this.#method.response.decode(response));
+      this.#outcome.resolve(this.#method.response.decode(response));
     } catch (caught) {
       const decodeError = toDecodeError(caught);
       // The request was applied, so this must not be reported as an invalid request.
-      this.#reject(new HighwaterError('INTERNAL', decodeError.message, { cause: caught }));
+      this.#outcome.reject(new HighwaterError('INTERNAL', decodeError.message, { cause: caught }));
     }
   }
 }

@@ -41,14 +41,12 @@ async function sleepUntilWoken(
   maxMs: number,
   { clock, signal, subscribe }: WaitOptions,
 ): Promise<void> {
-  let wake = (): void => {};
-  const woken = new Promise<void>((resolve) => {
-    wake = () => resolve();
-  });
+  const woken = Promise.withResolvers<void>();
+  const wake = (): void => woken.resolve();
   const unsubscribe = subscribe?.(wake);
   const timer = Number.isFinite(maxMs) ? clock.after(maxMs, wake) : undefined;
   if (signal !== undefined) listenForAbort(signal, wake);
-  await woken;
+  await woken.promise;
   unsubscribe?.();
   timer?.cancel();
   signal?.removeEventListener('abort', wake);

@@ -87,10 +87,7 @@ export class DiskFaults {
   }
 
   add(predicate: FaultPredicate, effect: FaultEffect): FaultRule {
-    let release: () => void = () => {};
-    const released = new Promise<void>((resolve) => {
-      release = resolve;
-    });
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
     const rule: ActiveRule = { predicate, effect, released, release, hitCount: 0 };
     this.#rules.add(rule);
     return {

@@ -107,11 +107,11 @@ export class MemoryKeyValueStorage {
     options: { readonly durability: KeyValueDurability; readonly tables: readonly string[] },
     clock: Clock | undefined,
   ): KeyValueStore {
-    let stored = this.#stores.get(directory);
-    if (stored === undefined) {
-      stored = { durable: new SortedTables([]), durability: options.durability, unflushed: [] };
-      this.#stores.set(directory, stored);
-    }
+    const stored = this.#stores.getOrInsertComputed(directory, () => ({
+      durable: new SortedTables([]),
+      durability: options.durability,
+      unflushed: [],
+    }));
     // Unflushed commits to an unsynced store are still visible, and a later crash can still lose
     // them.
     const visible = stored.durable.copy();

@@ -52,7 +52,7 @@ function formatReport(
   const times = [...counts].sort(([a], [b]) => (a < b ? -1 : 1));
   return [
     `seed ${seed}: ${ok} acknowledged (${rate} %), ${fail} rejected, ${info} indeterminate; ${report.recordsRead} read`,
-    `  ${[...counts.values()].reduce((sum, count) => sum + count, 0)} faults: ${times.map(([name, count]) => `${name} ${count}`).join(', ')}`,
+    `  ${counts.values().reduce((sum, count) => sum + count, 0)} faults: ${times.map(([name, count]) => `${name} ${count}`).join(', ')}`,
     `  ${stats.kills} kills, ${stats.diskExits} exits on disk errors, ${stats.diskOperationsHit} disk operations delayed or failed, ${stats.filesCorrupted} files corrupted`,
     `  ${repairs.batchRepairs} batch repairs of ${repairs.batches} batches, ${repairs.raftLogs} Raft logs repaired`,
     ...(stats.reached.size === 0

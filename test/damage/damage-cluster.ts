@@ -61,7 +61,7 @@ export class DamageCluster {
 
   async ready(): Promise<void> {
     const areReady = () =>
-      Promise.resolve([...this.#hosted.values()].every((node) => node.readiness.isReady));
+      Promise.resolve(this.#hosted.values().every((node) => node.readiness.isReady));
     await until(areReady, Boolean, 'the nodes to be ready', 60_000);
   }
 

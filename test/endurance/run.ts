@@ -54,9 +54,7 @@ const series = new Map<string, { readonly gauge: Gauge; readonly samples: number
 
 function record(node: ProcessNode, name: keyof typeof gauges, value = Number.NaN): void {
   const key = `node ${node.id}: ${name}`;
-  const entry = series.get(key) ?? { gauge: gauges[name], samples: [] };
-  series.set(key, entry);
-  entry.samples.push(value);
+  series.getOrInsert(key, { gauge: gauges[name], samples: [] }).samples.push(value);
 }
 
 async function sample(node: ProcessNode, internalIds: readonly string[]): Promise<void> {

@@ -43,8 +43,7 @@ describe('cluster event journal', () => {
     const { controller = 0 } = await hw.admin.describeCluster();
     await cluster.kill(controller);
     await hw.admin.createTopic({ name: 'after', partitions: 1, replicationFactor: 2 });
-    const events: ClusterEvent[] = [];
-    for await (const event of hw.admin.events()) events.push(event);
+    const events = await Array.fromAsync(hw.admin.events());
     const subjects = events.map(({ kind, subject }) => `${kind} ${subject}`);
     for (const id of [1, 2, 3]) expect(subjects).toContain(`broker-registered broker ${id}`);
     expect(subjects).toContain('topic-created before');

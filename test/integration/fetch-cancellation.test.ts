@@ -9,7 +9,6 @@ import { type Revision, revision } from '../../proto/model/offset.ts';
 import { ServerUnary } from '../../proto/rpc/server-call.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
 import { coldLeader, count, reads, serveFetch } from '../broker/api/fetch/fetch-fixture.ts';
-import { deferred } from '../proto/rpc/stream-probe.ts';
 import { liveCount } from '../support/live-heap.ts';
 
 const level = 'linearizable';
@@ -43,7 +42,7 @@ const scenarios: Record<string, (channel: RpcChannel, signal: AbortSignal) => vo
 it.each(Object.entries(scenarios))(
   'a broker frees the pending linearizable reads of %s',
   async (_, startRead) => {
-    const committed = deferred<Revision>();
+    const committed = Promise.withResolvers<Revision>();
     const controller = { committedRevision: () => committed.promise };
     const leader = await coldLeader();
     const leaders = Array.from({ length: count }, () => leader);

@@ -41,10 +41,9 @@ export class Routes {
   /** Each `slot` has its own connection to a node. */
   connection(node: number, slot = 0): Promise<KafkaTestClient> {
     const key = `${node}/${slot}`;
-    const connection =
-      this.#connections.get(key) ?? KafkaTestClient.connect(this.#cluster.node(node).grpc);
-    this.#connections.set(key, connection);
-    return connection;
+    return this.#connections.getOrInsertComputed(key, () =>
+      KafkaTestClient.connect(this.#cluster.node(node).grpc),
+    );
   }
 
   /** Repeats a request while the partition's leader is changing. Resolves to its last response. */

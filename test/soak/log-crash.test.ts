@@ -60,8 +60,7 @@ function runUntilKilled(args: readonly string[], ms: number): Promise<string[]> 
 function checkOutput(expected: Map<number, ExpectedLog>, lines: readonly string[]): void {
   for (const line of lines) {
     const [event = '', partition = '', value = '', endOffset = ''] = line.split(' ');
-    const log = expected.get(Number(partition)) ?? { stored: 0, truncatingTo: undefined };
-    expected.set(Number(partition), log);
+    const log = expected.getOrInsert(Number(partition), { stored: 0, truncatingTo: undefined });
     const least = Math.min(log.stored, log.truncatingTo ?? log.stored);
     if (event === 'end') {
       expect(Number(endOffset), `log ${partition} after a start`).toBeGreaterThanOrEqual(least);

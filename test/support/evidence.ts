@@ -24,9 +24,7 @@ export function summarizeViolations(violations: readonly string[]): string[] {
   const byKind = new Map<string, string[]>();
   for (const violation of violations) {
     const kind = violation.replace(/\n.*/s, '').replaceAll(/\d+(?:[,. ]+\d+)*/g, '0');
-    const group = byKind.get(kind) ?? [];
-    byKind.set(kind, group);
-    group.push(violation);
+    byKind.getOrInsert(kind, []).push(violation);
   }
   return [...byKind.values()].flatMap((group) => {
     const omitted = group.length - examplesPerKind;

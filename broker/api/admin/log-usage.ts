@@ -53,12 +53,11 @@ export function usageByTopic(replicas: Iterable<Partition>, traffic: TrafficStat
   const topics = new Map<TopicId, TopicUsage>();
   for (const replica of replicas) {
     const { topicId, partition } = replica;
-    const topic = topics.get(topicId) ?? {
+    const topic = topics.getOrInsertComputed(topicId, () => ({
       topicId,
       logs: [],
       ...(traffic.topics.get(topicId) ?? noTraffic),
-    };
-    topics.set(topicId, topic);
+    }));
     topic.logs.push({
       partition,
       logStartOffset: replica.logStartOffset,

@@ -67,8 +67,7 @@ export function groupKeysByTopic(
   >();
   for (const key of keys) {
     const { topicId, partition } = parsePartitionKey(key);
-    const entry = byTopic.get(topicId) ?? { partitions: [], assignedGenerations: [] };
-    byTopic.set(topicId, entry);
+    const entry = byTopic.getOrInsert(topicId, { partitions: [], assignedGenerations: [] });
     entry.partitions.push(partition);
     const generation = generations?.get(key);
     if (generation !== undefined) entry.assignedGenerations.push(generation);

@@ -77,9 +77,7 @@ export class LockApi {
       try {
         authorizeLock(admission, context, 'write', lock.name);
         const coordinator = lockCoordinators.of(lock.name);
-        const batch = byCoordinator.get(coordinator) ?? [];
-        batch.push(lock);
-        byCoordinator.set(coordinator, batch);
+        byCoordinator.getOrInsert(coordinator, []).push(lock);
       } catch (caught) {
         failures.set(lock, errorToFailure(caught));
       }

@@ -249,5 +249,5 @@ function visibleTopics(
 
 function isSubset(subset: TopicNames, superset: TopicNames): boolean {
   if (superset === undefined) return true;
-  return subset !== undefined && [...subset].every((name) => superset.has(name));
+  return subset !== undefined && subset.isSubsetOf(superset);
 }

@@ -227,8 +227,7 @@ export class PlainRecordsApi {
     const { nodeId, metadata, admission } = this.#options;
     const routes: Routes<Part> = new Map();
     const add = (destination: NodeId | Failure, part: Part, index: number): void => {
-      const route = routes.get(destination) ?? { parts: [], indexes: [] };
-      routes.set(destination, route);
+      const route = routes.getOrInsert(destination, { parts: [], indexes: [] });
       route.parts.push(part);
       route.indexes.push(index);
     };

@@ -228,23 +228,14 @@ export class MemberSessions {
   }
 
   #getOrCreate(group: string, memberId: string): MemberSession {
-    let members = this.#groups.get(group);
-    if (members === undefined) {
-      members = new Map();
-      this.#groups.set(group, members);
-    }
-    let session = members.get(memberId);
-    if (session === undefined) {
-      session = {
-        lastSeenMs: this.#host.clock.now(),
-        disconnectedMs: undefined,
-        connection: undefined,
-        sequence: 0,
-        connectedMs: Number.NEGATIVE_INFINITY,
-      };
-      members.set(memberId, session);
-    }
-    return session;
+    const members = this.#groups.getOrInsertComputed(group, () => new Map());
+    return members.getOrInsertComputed(memberId, () => ({
+      lastSeenMs: this.#host.clock.now(),
+      disconnectedMs: undefined,
+      connection: undefined,
+      sequence: 0,
+      connectedMs: Number.NEGATIVE_INFINITY,
+    }));
   }
 }
 

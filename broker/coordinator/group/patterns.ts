@@ -66,13 +66,12 @@ export class PatternMatcher {
   /** The current topics that match, or undefined if the caller must ask again later. */
   match(pattern: string): ReadonlySet<TopicId> | undefined {
     const { topics } = this.#image();
-    const scan = this.#scans.get(pattern) ?? {
+    const scan = this.#scans.getOrInsertComputed(pattern, () => ({
       pattern,
       matched: new Set(),
       topics,
       untested: this.#list(topics).values(),
-    };
-    this.#scans.set(pattern, scan);
+    }));
     if (this.#backlog.has(scan)) return undefined;
     if (scan.topics === topics && scan.untested === undefined) return scan.matched;
     const { created, deleted } = this.#difference(scan.topics, topics);
@@ -110,9 +109,7 @@ export class PatternMatcher {
 
   /** Scans share one list, so that a waiting pattern takes no memory per topic. */
   #list(topics: Scan['topics']): readonly TopicImage[] {
-    const list = this.#lists.get(topics) ?? topics.values();
-    this.#lists.set(topics, list);
-    return list;
+    return this.#lists.getOrInsertComputed(topics, () => topics.values());
   }
 
   /** Spends the budget on a scan. If that does not finish it, it goes to the end of the backlog. */

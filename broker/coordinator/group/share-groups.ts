@@ -89,8 +89,9 @@ export class ShareGroups {
     { group, shareMembers }: GroupState,
     memberId: string,
   ): AssignedShareMember['assigned'] {
-    const ranks = this.#ranks.get(group) ?? rankSubscribers(shareMembers.values());
-    this.#ranks.set(group, ranks);
+    const ranks = this.#ranks.getOrInsertComputed(group, () =>
+      rankSubscribers(shareMembers.values()),
+    );
     return (shareMembers.get(memberId)?.topics ?? []).flatMap((name) => {
       const topic = topicNamed(this.#image(), name);
       const subscribers = ranks.get(name);

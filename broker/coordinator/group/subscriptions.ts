@@ -52,11 +52,9 @@ export function topicCatalog(image: MetadataImage, patterns?: CatalogPatterns): 
     isPending: (subscription) => match(subscription) === undefined,
     resolve(subscription) {
       const key = keyOf(subscription);
-      const topics =
-        resolved.get(key) ??
-        subscribedTopics(subscription, matchWithinLimit(subscription, key), image);
-      resolved.set(key, topics);
-      return topics;
+      return resolved.getOrInsertComputed(key, () =>
+        subscribedTopics(subscription, matchWithinLimit(subscription, key), image),
+      );
     },
     explainIgnored: (subscription) =>
       ignored.has(keyOf(subscription))
@@ -109,11 +107,13 @@ export function affectedByTopicChanges(
     return matched === undefined || topics.some(({ topicId }) => matched.has(topicId));
   };
   return ({ members }) =>
-    [...members.values()].some(
-      ({ subscription }) =>
-        subscription.topics.some((name) => names.has(name)) ||
-        (subscription.pattern !== '' && affectsPattern(subscription.pattern)),
-    );
+    members
+      .values()
+      .some(
+        ({ subscription }) =>
+          subscription.topics.some((name) => names.has(name)) ||
+          (subscription.pattern !== '' && affectsPattern(subscription.pattern)),
+      );
 }
 
 /** The topics that a group's members subscribe to. Undefined if a subscription is opaque. */

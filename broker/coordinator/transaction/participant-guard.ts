@@ -261,9 +261,7 @@ export class ParticipantGuard {
 
   #slot(participant: Participant, { producerId }: ProducerIdentity): Slot {
     const store = this.#options.hosts[participant.kind].open(participant.key);
-    const admissions =
-      this.#admissionsByTerm.get(store.term) ?? new Map<string, ProducerAdmission>();
-    this.#admissionsByTerm.set(store.term, admissions);
+    const admissions = this.#admissionsByTerm.getOrInsert(store.term, new Map());
     const key = `${producerId} ${participantName(participant)}`;
     const admission = admissions.get(key) ?? new ProducerAdmission();
     return {

@@ -58,9 +58,11 @@ export class LargeRequests {
 
   /** Queues the request. It may be granted before this returns. */
   reserve(request: LargeRequest): void {
-    const own = this.#byPrincipal.get(request.principal) ?? { used: 0, requests: new Set() };
+    const own = this.#byPrincipal.getOrInsertComputed(request.principal, () => ({
+      used: 0,
+      requests: new Set(),
+    }));
     own.requests.add(request);
-    this.#byPrincipal.set(request.principal, own);
     this.#queue.add(own);
     this.#grant();
   }

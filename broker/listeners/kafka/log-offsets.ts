@@ -72,8 +72,7 @@ function alwaysFailing(error: HighwaterError): NextResult {
 function listQueries({ topics, isolationLevel }: ListRequest, version: number): ListQuery[] {
   const byTopic = new Map<string, Map<number, ListQuery>>();
   return topics.flatMap(({ name, partitions }) => {
-    const listed = byTopic.get(name) ?? new Map<number, ListQuery>();
-    byTopic.set(name, listed);
+    const listed = byTopic.getOrInsert(name, new Map());
     return partitions.map(({ partitionIndex, currentLeaderEpoch, timestamp }) => {
       const earlier = listed.get(partitionIndex);
       if (earlier !== undefined) {

@@ -34,9 +34,7 @@ export class Shard {
   readonly #runtime: NodeRuntime;
   readonly #environment: CommandContext['environment'];
   readonly #backoff = new Backoff(restartBackoff);
-  #firstStart:
-    | { resolve(addresses: Addresses | undefined): void; reject(error: Error): void }
-    | undefined;
+  readonly #firstStart = Promise.withResolvers<Addresses | undefined>();
   #child: ChildProcess | undefined;
   /** Set while the process is listening. */
   #channel: ShardChannel | undefined;
@@ -55,9 +53,7 @@ export class Shard {
     this.nodeId = config.nodeId;
     this.#runtime = runtime;
     this.#environment = shardEnvironment(environment, settings);
-    this.started = new Promise((resolve, reject) => {
-      this.#firstStart = { resolve, reject };
-    });
+    this.started = this.#firstStart.promise;
     this.#spawn();
   }
 
@@ -115,12 +111,12 @@ export class Shard {
       onStarted: (addresses) => {
         if (this.#child === child) this.#channel = channel;
         this.#failure = undefined;
-        this.#firstStart?.resolve(addresses);
+        this.#firstStart.resolve(addresses);
       },
       onFailed: (failure) => this.#onStartFailed(failure),
     });
     // Unlike 'exit', 'close' comes after the last message, which may blame the settings.
-    child.once('close', () => this.#firstStart?.resolve(undefined));
+    child.once('close', () => this.#firstStart.resolve(undefined));
     this.#exitCode = new Promise((resolve) => {
       const onEnd = (code: number | null, reason: string): void => {
         resolve(code);
@@ -135,7 +131,7 @@ export class Shard {
     if (this.#isStopping) return;
     if (settingErrors.includes(code)) {
       const text = `the shard with node ID ${this.nodeId} failed to start: ${message}`;
-      this.#firstStart?.reject(new HighwaterError(code, text));
+      this.#firstStart.reject(new HighwaterError(code, text));
     } else {
       this.#runtime.logger.error(
         'shard-failed',

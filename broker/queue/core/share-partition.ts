@@ -286,7 +286,7 @@ export class SharePartition {
   get strandedOffset(): Offset | undefined {
     if (this.#readableFrom === 0) return undefined;
     const [row] = this.#table.having(Status.stranded);
-    return row?.offset ?? [...this.#deadReasons.keys()].find((at) => at < this.#readableFrom);
+    return row?.offset ?? this.#deadReasons.keys().find((at) => at < this.#readableFrom);
   }
 
   /** Adds the records up to `end`. Other offsets, such as markers and aborted records, are finished. */

@@ -103,11 +103,7 @@ class RuleSet {
   }
 
   mask(type: ResourceType, name: string): number {
-    let index = this.#indexes.get(type);
-    if (index === undefined) {
-      index = new NameIndex(this.ofType(type));
-      this.#indexes.set(type, index);
-    }
+    const index = this.#indexes.getOrInsertComputed(type, () => new NameIndex(this.ofType(type)));
     return index.mask(name);
   }
 }

@@ -35,8 +35,7 @@ export class Decoys {
 
   /** The result for a name changes only when a kind of user appears or disappears. */
   imitate(user: string, users: Users): UserCredential[] {
-    const kinds = this.#kinds.get(users) ?? distinctKinds(users);
-    this.#kinds.set(users, kinds);
+    const kinds = this.#kinds.getOrInsertComputed(users, () => distinctKinds(users));
     const shapes = kinds[this.#derive(`kind ${user}`, 4).readUInt32BE() % kinds.length] ?? [];
     return shapes.map((shape) => this.#credential(user, shape));
   }

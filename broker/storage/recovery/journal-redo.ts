@@ -311,8 +311,7 @@ export class RedoWriter {
   }
 
   add(folder: string, { segmentBase, position, buffers, bytes }: JournalEntry): void {
-    const extents = this.#buffered.get(folder) ?? [];
-    this.#buffered.set(folder, extents);
+    const extents = this.#buffered.getOrInsert(folder, []);
     const last = extents.at(-1);
     if (last?.segmentBase === segmentBase && last.position + last.bytes === position) {
       last.buffers.push(...buffers);

@@ -124,8 +124,7 @@ function withRetries(store: ObjectStore, context: CommandContext): ObjectStore {
     return request();
   }
   const listAll = async (folder: string) => {
-    const objects = [];
-    for await (const object of store.list(folder)) objects.push(object);
+    const objects = await Array.fromAsync(store.list(folder));
     return objects;
   };
   return {

@@ -162,8 +162,7 @@ export class ClusterRecorder {
   /** `value` must be unique in the partition, because the audit looks for it in the log. */
   onAcknowledged(receipt: Receipt, value: string, latencyMs: number): void {
     const partition = `${receipt.topic}/${receipt.partition}`;
-    const ledger = this.#ledgers.get(partition) ?? { records: [], ranges: [] };
-    this.#ledgers.set(partition, ledger);
+    const ledger = this.#ledgers.getOrInsert(partition, { records: [], ranges: [] });
     const { acks } = receipt;
     const atMs = this.#recording.elapsedMs;
     const [offset, leaderEpoch] =
@@ -254,8 +253,7 @@ export class ClusterRecorder {
 
   /** Every node reports each state. The earliest report is the closest to the time of the commit. */
   #onPartition(state: FactOf<'partition'>): void {
-    const seen = this.#firstSeenMs.get(state.partition) ?? new Map<number, number>();
-    this.#firstSeenMs.set(state.partition, seen);
+    const seen = this.#firstSeenMs.getOrInsert(state.partition, new Map());
     if (state.atMs >= (seen.get(state.partitionEpoch) ?? Infinity)) return;
     seen.set(state.partitionEpoch, state.atMs);
     this.#minIsrs.set(state.partition, state.minInsyncReplicas);

@@ -56,9 +56,7 @@ export class Recording {
 
   /** Adds a fact that a later sample with the same key may replace, because it changes often. */
   sample(key: string, fact: Fact): void {
-    const samples = this.#samples.get(key) ?? [];
-    samples.push(fact);
-    this.#samples.set(key, samples);
+    this.#samples.getOrInsert(key, []).push(fact);
     // It has taken longer to arrive than these moments, whose pictures it belongs to.
     for (const atMs of this.#moments) if (atMs >= fact.atMs) this.add({ ...fact, atMs });
     if (this.#isWindowOpen) return;

@@ -93,9 +93,7 @@ export class Ledger {
   }
 
   #isMissing(record: Placed): boolean {
-    return (
-      this.#isPassedOver(record) || ![...this.#logs.values()].some((log) => holds(log, record))
-    );
+    return this.#isPassedOver(record) || !this.#logs.values().some((log) => holds(log, record));
   }
 
   /** Whether a later leader has taken over without the record. */

@@ -180,7 +180,7 @@ export class KafkaLogs {
         partitions.map((result) => [`${topic || topicId}/${result.partitionIndex}`, result]),
       ),
     );
-    const bytes = [...results.values()].reduce((sum, { records }) => sum + records.length, 0);
+    const bytes = results.values().reduce((sum, { records }) => sum + records.length, 0);
     this.#throttle.onFetched(bytes);
     if (bytes >= collect.minBytes) this.#busyUntilMs.set(node, clock.now() + busy.forMs);
     return reads.map((read) => {

@@ -206,10 +206,11 @@ export class Mirror {
         partition++
       ) {
         const key = `${topic.local.topicId}/${partition}`;
-        const copy =
-          this.#copies.get(key) ?? new PartitionCopy(this.#copyContext, topic, partition);
+        const copy = this.#copies.getOrInsertComputed(
+          key,
+          () => new PartitionCopy(this.#copyContext, topic, partition),
+        );
         copy.topic = topic;
-        this.#copies.set(key, copy);
         wanted.add(key);
       }
     for (const [key, copy] of this.#copies)

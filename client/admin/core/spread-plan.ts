@@ -115,8 +115,7 @@ function balanceSuccessors({ serving, topics }: Layout): void {
   for (const { partition, moves } of all) {
     const [leader, ...followers] = partition.replicas;
     if (leader === undefined) continue;
-    const successors = successorsByLeader.get(leader) ?? new Counts();
-    successorsByLeader.set(leader, successors);
+    const successors = successorsByLeader.getOrInsertComputed(leader, () => new Counts());
     if (moves) {
       followers.sort(
         (a, b) => inactiveRank(a) - inactiveRank(b) || successors.get(a) - successors.get(b),

@@ -266,8 +266,7 @@ class JobChanges {
     options: RequestOptions,
     use: (dead: DeadJobs) => Promise<Result>,
   ): Promise<Result> {
-    const turns = this.#turns.get(queue.name) ?? new Semaphore(1);
-    this.#turns.set(queue.name, turns);
+    const turns = this.#turns.getOrInsertComputed(queue.name, () => new Semaphore(1));
     return turns.run(() => withDeadJobs(this.#context, queue, options, use));
   }
 }

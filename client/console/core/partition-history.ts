@@ -102,8 +102,7 @@ function recordLag({ lag }: PartitionHistory, view: PartitionView, timestampMs: 
   const storedBehind = new Map(
     replicas.map(([node, replica]) => [node, end - replica.storedEnd] as const),
   );
-  const samples = lag.get(view.key) ?? [];
-  lag.set(view.key, samples);
+  const samples = lag.getOrInsert(view.key, []);
   samples.push({ timestampMs, watermarkBehind: end - watermark, storedBehind });
   const expiredCount = samples.findIndex((sample) => sample.timestampMs > timestampMs - historyMs);
   if (expiredCount > 0) samples.splice(0, expiredCount);

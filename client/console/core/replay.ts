@@ -148,8 +148,7 @@ export class Replay {
   #keep(fact: Fact): void {
     append(this.#byKind, fact.kind, fact);
     if ('cluster' in fact) {
-      const histories = this.#histories.get(fact.kind) ?? new Map<string, Fact[]>();
-      this.#histories.set(fact.kind, histories);
+      const histories = this.#histories.getOrInsert(fact.kind, new Map());
       append(histories, subjectKey(fact as Subject), fact);
     }
     if (fact.kind === 'replica') {

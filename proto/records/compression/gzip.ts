@@ -1,4 +1,3 @@
-import { isNativeError } from 'node:util/types';
 import { gunzipSync, gzipSync, type ZlibOptions } from 'node:zlib';
 import { freeBuffer } from '../../model/buffer-retention.ts';
 import type { BatchError } from '../batch-error.ts';
@@ -35,7 +34,7 @@ export function decompressWithZlib(
     if (output.length > 0) freeBuffer(Buffer.from(output.buffer, output.byteOffset, chunkSize));
     return copy;
   } catch (error) {
-    if (isNativeError(error) && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
+    if (Error.isError(error) && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE') {
       return tooLarge(maxBytes);
     }
     throw error;

@@ -185,10 +185,10 @@ export class ConnectionTable {
 
   /** The address comes first, because making room there also makes room on the listener. */
   #scopesOf({ address }: Entry): readonly [Scope, Scope] {
-    const scope =
-      this.#byAddress.get(address) ??
-      new Scope(this.#options.maxConnectionsPerAddress, limits.maxSigningInPerAddress);
-    this.#byAddress.set(address, scope);
+    const scope = this.#byAddress.getOrInsertComputed(
+      address,
+      () => new Scope(this.#options.maxConnectionsPerAddress, limits.maxSigningInPerAddress),
+    );
     return [scope, this.#all];
   }
 

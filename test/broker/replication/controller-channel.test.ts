@@ -358,10 +358,7 @@ describe('ControllerChannel election reports', () => {
     const link = { clock, logger: silentLogger };
     const received = { quick: 0, slow: 0 };
     const ends = new Set<number>();
-    let unblock = (): void => undefined;
-    const unblocked = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: unblocked, resolve: unblock } = Promise.withResolvers<void>();
     const handler = (count: () => void, done: Promise<void>) =>
       serveMethod(controlMethods.electionReports, async ({ reports }) => {
         count();

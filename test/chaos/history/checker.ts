@@ -134,9 +134,7 @@ class ObservedLog {
 function reconstructLogs(history: History): ReadonlyMap<string, ObservedLog> {
   const logs = new Map<string, ObservedLog>();
   const logFor = (partition: string): ObservedLog => {
-    const log = logs.get(partition) ?? new ObservedLog();
-    logs.set(partition, log);
-    return log;
+    return logs.getOrInsertComputed(partition, () => new ObservedLog());
   };
   for (const operation of history) {
     const log = logFor(operation.partition);
@@ -238,15 +236,14 @@ function lostOnNode({ partition, log }: CheckInput): Anomaly[] {
   const finals = new Map<number, Set<string>>();
   for (const { finalReplica, records } of log.polls) {
     if (finalReplica === undefined) continue;
-    const held = finals.get(finalReplica) ?? new Set();
-    finals.set(finalReplica, held);
+    const held = finals.getOrInsert(finalReplica, new Set());
     for (const { value } of records) held.add(value);
   }
   const anomalies: Anomaly[] = [];
   for (const [node, held] of finals) {
     const missing = acknowledged(log.sends).filter(({ value }) => !held.has(value));
     const [first] = missing.filter(({ value }) =>
-      [...finals.values()].some((values) => values.has(value)),
+      finals.values().some((values) => values.has(value)),
     );
     if (first !== undefined)
       anomalies.push({
@@ -359,8 +356,7 @@ function doubleLeader({ partition, history }: CheckInput): Anomaly[] {
   const anomalies: Anomaly[] = [];
   for (const { leader, leaderEpoch } of sendsByInvocation(history)) {
     if (leader === undefined || leaderEpoch === undefined) continue;
-    const known = leaders.get(leaderEpoch) ?? leader;
-    leaders.set(leaderEpoch, known);
+    const known = leaders.getOrInsert(leaderEpoch, leader);
     if (known !== leader)
       anomalies.push({
         name: 'double-leader',

@@ -91,7 +91,7 @@ export async function startKafkaWorkload({
       const sent = count('acknowledged');
       violations.push(
         ...(await settle('the groups to catch up', () =>
-          [...valuesRead.values()].every(({ size }) => size >= sent),
+          valuesRead.values().every(({ size }) => size >= sent),
         )),
       );
       child.stdin.end();

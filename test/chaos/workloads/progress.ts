@@ -25,7 +25,7 @@ export class Progress {
   }
 
   get hasStarted(): boolean {
-    return [...this.#activeSeconds.values()].every(({ size }) => size > 0);
+    return this.#activeSeconds.values().every(({ size }) => size > 0);
   }
 
   /** Judges the time so far. Call it before the clients catch up. */

@@ -158,10 +158,7 @@ describe('a consumer whose position was deleted by retention', () => {
 
   it('handles its buffered records before resetting the offset', async () => {
     const handled: number[] = [];
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     await deleteUnderConsumer((hw, maxPrefetchBytes) => {
       const consumer = hw.consumer({ ...options, maxPrefetchBytes, onOutOfRange: 'earliest' });
       void consumer.run(async (record) => {
@@ -179,10 +176,7 @@ describe('a consumer whose position was deleted by retention', () => {
   it('delivers its buffered records before throwing OFFSET_OUT_OF_RANGE', async () => {
     const handled: number[] = [];
     let failure: unknown;
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     const handle = async (records: AsyncIterable<ReadRecord>): Promise<void> => {
       for await (const record of records) {
         await held;
@@ -203,10 +197,7 @@ describe('a consumer whose position was deleted by retention', () => {
   it('does not reset the offset again when a handler fails after the reset', async () => {
     const handled: number[] = [];
     let isBroken = true;
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     const handle = async (record: ReadRecord): Promise<void> => {
       await held;
       if (isBroken && record.offset >= 30n) throw new Error('no');
@@ -235,10 +226,7 @@ describe('a consumer whose position was deleted by retention', () => {
 
   it('commits the reset position so that the next member skips nothing', async () => {
     const handled: number[] = [];
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     const clients: Client[] = [];
     const latest = { ...options, onOutOfRange: 'latest' } as const;
     let first: Consumer | undefined;

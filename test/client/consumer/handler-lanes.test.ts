@@ -64,10 +64,7 @@ function keyPerLane(lanes: number): Buffer[] {
 describe('concurrent record handling in a consumer', () => {
   it("drops a revoked partition's queued records without waiting for another partition's handler", async () => {
     const [slow, revoked] = [partition(0), partition(1)];
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     const handled: number[] = [];
     const lanes = createLanes(1, async ({ owned }) => {
       handled.push(owned.partition);
@@ -87,10 +84,7 @@ describe('concurrent record handling in a consumer', () => {
 
   it('stops waiting to add a record to a full queue when its partition is revoked', async () => {
     const [slow, revoked] = [partition(0), partition(1)];
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     const lanes = createLanes(1, () => held);
     for (let at = 0; at < 17; at++) await lanes.push(delivery(slow, at));
     const pushed = lanes.push(delivery(revoked, 0));
@@ -104,10 +98,7 @@ describe('concurrent record handling in a consumer', () => {
 
   it('limits how far handlers run ahead of a stuck one', async () => {
     const stuck = partition(0);
-    let end = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: held, resolve: end } = Promise.withResolvers<void>();
     const lanes = createLanes(2, ({ offset: at }) => (at === 0 ? held : Promise.resolve()));
     for (let at = 0; at < maxLookAhead; at++) await lanes.push(delivery(stuck, at));
     let isAccepted = false;
@@ -136,10 +127,7 @@ describe('concurrent record handling in a consumer', () => {
   it('keeps handling other keys while one handler is stuck, up to the buffer limit', async () => {
     const [stuck, other] = [partition(0), partition(1)];
     const [hot, key] = keyPerLane(2);
-    let end = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: held, resolve: end } = Promise.withResolvers<void>();
     const lanes = createLanes(2, ({ owned }) => (owned === stuck ? held : Promise.resolve()));
     // The queue limit of 1 MB fits about 100 of these.
     const value = Buffer.alloc(10_000);
@@ -210,10 +198,7 @@ describe('concurrent record handling in a consumer', () => {
 
   it('holds the records of a paused partition and handles them in order on resume', async () => {
     const [paused, other] = [partition(0), partition(1)];
-    let end = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: held, resolve: end } = Promise.withResolvers<void>();
     const handled: string[] = [];
     const lanes = createLanes(1, async ({ owned, offset: at }) => {
       handled.push(`${owned.partition}:${at}`);

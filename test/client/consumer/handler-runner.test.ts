@@ -24,10 +24,7 @@ describe('Consumer.run', () => {
     await cluster.run(producer.send({ topic: 'orders', partition: 1, value: 'lost' }));
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const handled: string[] = [];
-    let unblock = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      unblock = resolve;
-    });
+    const { promise: held, resolve: unblock } = Promise.withResolvers<void>();
     const first = rejection(
       consumer.run(async (record) => {
         if (record.partition === 1) return;

@@ -31,10 +31,7 @@ describe('Consumer.seek', () => {
       from: 'earliest',
       onEvent: ({ kind }) => events.push(kind),
     });
-    let end = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: held, resolve: end } = Promise.withResolvers<void>();
     void consumer.run(() => held);
     await cluster.time.advance(1_000);
     consumer.seek({ ...target, offset: 2n });
@@ -85,10 +82,7 @@ describe('Consumer.seek', () => {
     const { hw } = await clusterWith(1);
     const consumer = hw.consumer({ group: 'billing', topics: ['orders'], from: 'earliest' });
     const handled: string[] = [];
-    let end = (): void => undefined;
-    const held = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: held, resolve: end } = Promise.withResolvers<void>();
     const handler = (record: ReadRecord): Promise<void> | undefined => {
       handled.push(record.text());
       return record.text() === '0' ? held : undefined;

@@ -53,7 +53,7 @@ describe('MetadataWatcher', () => {
     cluster = new FakeCluster();
     await cluster.connect();
     const [before] = watchedBrokers();
-    const broker = [...cluster.brokers.values()].find((candidate) => candidate.id === before);
+    const broker = cluster.brokers.values().find((candidate) => candidate.id === before);
     broker?.pushStaleMetadata();
     await cluster.time.advance(10);
     expect(watchedBrokers()).toHaveLength(1);

@@ -6,7 +6,6 @@ import {
 } from '../../../proto/generated/highwater/v1/delivery.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
-import { deferred } from '../../proto/rpc/stream-probe.ts';
 import { acl, denial } from '../../support/acls.ts';
 import { startQueue } from './queue-cluster.ts';
 import { label, numbered } from './workers.ts';
@@ -84,7 +83,7 @@ describe("a broker's side of the stream", () => {
     const q = await startQueue();
     const jobs = await q.run(q.client.admin.describeTopic('jobs'));
     const responses: WorkResponse[] = [];
-    const closed = deferred<unknown>();
+    const closed = Promise.withResolvers<unknown>();
     const stream = q.cluster
       .clientRuntime('w')
       .connector.connect(q.addresses[0] ?? '', 'fetch')

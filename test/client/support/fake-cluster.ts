@@ -186,7 +186,7 @@ export class FakeCluster {
   /** Transfers a broker's leaderships, if another broker is live. Returns how many it had. */
   drain(id: NodeId): number {
     this.leaving.add(id);
-    const other = [...this.brokers.keys()].find((node) => node !== id && !this.fenced.has(node));
+    const other = this.brokers.keys().find((node) => node !== id && !this.fenced.has(node));
     const led = [...this.topics.values()]
       .flatMap((topic) => topic.partitions)
       .filter(({ leader }) => leader === id);
@@ -210,9 +210,9 @@ export class FakeCluster {
       for (const [number, { replicas = [...this.brokers.keys()] }] of partitions.entries()) {
         if (!replicas.includes(id)) continue;
         count++;
-        const other = [...this.brokers.keys()].find(
-          (node) => !replicas.includes(node) && !this.fenced.has(node),
-        );
+        const other = this.brokers
+          .keys()
+          .find((node) => !replicas.includes(node) && !this.fenced.has(node));
         if (other === undefined || !this.startsRemovals) continue;
         const target = replicas.map((node) => (node === id ? other : node));
         this.reassign(name, number, target);
@@ -384,9 +384,9 @@ class FakeBroker {
   } {
     if (this.partitionError !== undefined)
       throw new HighwaterError(this.partitionError, 'not here');
-    const topic = [...this.#cluster.topics.values()].find(
-      (entry) => entry.topicId === name.topicId || entry.name === name.topic,
-    );
+    const topic = this.#cluster.topics
+      .values()
+      .find((entry) => entry.topicId === name.topicId || entry.name === name.topic);
     if (topic === undefined) throw new HighwaterError('UNKNOWN_TOPIC', 'no such topic');
     const partition = topic.partitions[name.partition];
     if (partition === undefined) throw new HighwaterError('UNKNOWN_PARTITION', 'no such partition');

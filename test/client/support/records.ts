@@ -5,8 +5,7 @@ import type { FakeCluster } from './fake-cluster.ts';
 
 /** Reads a bounded reader to its end. */
 export async function readAll(hw: Client, options: ReaderOptions): Promise<ReadRecord[]> {
-  const records: ReadRecord[] = [];
-  for await (const record of hw.reader(options)) records.push(record);
+  const records = await Array.fromAsync(hw.reader(options));
   return records;
 }
 

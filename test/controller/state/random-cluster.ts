@@ -184,7 +184,7 @@ function proposalDraw(
 ): Outcome<unknown> {
   const { image } = world;
   const { action, a, b, c, nodes } = draw;
-  const topic = [...image.topics.values()].find((candidate) => candidate.name === name);
+  const topic = image.topics.values().find((candidate) => candidate.name === name);
   const state = topic?.partitions.get(partitionNumber(number));
   const sender = a === 7 ? nodeId(2) : (state?.leader ?? nodeId(1));
   const members =

@@ -41,7 +41,7 @@ export function plausibleValues(
   random: FuzzRandom,
 ): FieldOverride {
   const topic = random.below(8) === 0 ? '__groups' : oneOf(random, topicNames);
-  const topicId = [...image.topics.values()].find(({ name }) => name === topic)?.topicId ?? null;
+  const topicId = image.topics.values().find(({ name }) => name === topic)?.topicId ?? null;
   const node = () => 1 + random.below(4);
   const maybe = (value: unknown) => (random.below(3) === 0 ? value : null);
   const byName: Readonly<Record<string, () => unknown>> = {

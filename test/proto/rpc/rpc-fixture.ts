@@ -7,7 +7,7 @@ import type {
   RpcStream,
 } from '../../../proto/runtime/rpc.ts';
 import { chat } from './raw-methods.ts';
-import { deferred, StreamProbe } from './stream-probe.ts';
+import { StreamProbe } from './stream-probe.ts';
 
 /** A server and channels to it, over gRPC or the simulated network. */
 export interface RpcFixture {
@@ -55,7 +55,7 @@ interface Chat {
 /** Starts the fixture and opens a chat stream over it. */
 export async function openChat(fixture: RpcFixture): Promise<Chat> {
   const probe = new StreamProbe();
-  const opened = deferred<Chat['server']>();
+  const opened = Promise.withResolvers<Chat['server']>();
   fixture.server.stream(chat, (stream, context) => {
     opened.resolve({ stream, context });
     return probe;

@@ -4,7 +4,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
 import { chat, echo, unknownMethod } from './raw-methods.ts';
 import { failure, openChat, type RpcFixture, rejection, text, timeoutMs } from './rpc-fixture.ts';
-import { deferred, StreamProbe } from './stream-probe.ts';
+import { StreamProbe } from './stream-probe.ts';
 
 /** The conformance suite that every implementation of the RPC port must pass. */
 export function describeRpc(name: string, createFixture: () => RpcFixture): void {
@@ -113,7 +113,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
 
     it('fail as maybe-written at the deadline and abort the handler', async () => {
       fixture = createFixture();
-      const aborted = deferred<void>();
+      const aborted = Promise.withResolvers<void>();
       fixture.server.unary(echo, (_request, context) => {
         context.signal.addEventListener('abort', () => aborted.resolve());
         return new Promise(() => {});
@@ -136,7 +136,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
 
     it('fail with CANCELLED and abort the handler when the signal aborts', async () => {
       fixture = createFixture();
-      const started = deferred<RpcCallContext>();
+      const started = Promise.withResolvers<RpcCallContext>();
       fixture.server.unary(echo, (_request, context) => {
         started.resolve(context);
         return new Promise(() => {});
@@ -174,7 +174,7 @@ function describeUnary(name: string, createFixture: () => RpcFixture): void {
 
     it('report maybe-written when the connection breaks, even for an empty request', async () => {
       fixture = createFixture();
-      const started = deferred<void>();
+      const started = Promise.withResolvers<void>();
       fixture.server.unary(echo, () => {
         started.resolve();
         return new Promise(() => {});
@@ -484,8 +484,8 @@ function describeClosing(name: string, createFixture: () => RpcFixture): void {
 
     it('a stopping server lets open calls finish within the grace period and rejects new ones', async () => {
       fixture = createFixture();
-      const started = deferred<void>();
-      const release = deferred<void>();
+      const started = Promise.withResolvers<void>();
+      const release = Promise.withResolvers<void>();
       fixture.server.unary(echo, async (request) => {
         started.resolve();
         await release.promise;

@@ -58,17 +58,3 @@ export class StreamProbe implements RpcStreamHandlers<Buffer> {
     });
   }
 }
-
-/** A promise and its resolver. */
-interface Deferred<Value> {
-  readonly promise: Promise<Value>;
-  readonly resolve: (value: Value) => void;
-}
-
-export function deferred<Value>(): Deferred<Value> {
-  let resolve: (value: Value) => void = () => {};
-  const promise = new Promise<Value>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
-}

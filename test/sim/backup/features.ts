@@ -241,8 +241,10 @@ export class Features {
   }
 
   async #note<Result>(name: string, action: () => Promise<Result>): Promise<Result> {
-    const change = this.#changes.get(name) ?? { askedMs: this.#wallMs, confirmedMs: Infinity };
-    this.#changes.set(name, change);
+    const change = this.#changes.getOrInsert(name, {
+      askedMs: this.#wallMs,
+      confirmedMs: Infinity,
+    });
     const result = await action();
     change.confirmedMs = Math.min(change.confirmedMs, this.#wallMs);
     return result;

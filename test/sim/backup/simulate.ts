@@ -255,8 +255,7 @@ async function resume(cluster: SimCluster, client: Client, past: Past): Promise<
       for (const value of await readValues(client, output)) expected.delete(`${output} ${value}`);
   }
   applications.stop();
-  if ([...handledMs.keys()].some((key) => experience.handledMs.has(key)))
-    world.reach('work repeated');
+  if (handledMs.keys().some((key) => experience.handledMs.has(key))) world.reach('work repeated');
   const fallen = tokens.find((token) => experience.tokens.some((old) => old >= token));
   if (fallen !== undefined)
     throw new Violation('S89', `token ${fallen} is not above those of the lost cluster`);

@@ -175,12 +175,13 @@ export class CommittedRecordsChecker implements ReplicaChecker {
   }
 
   #partition(partitionKey: string): CommittedPartition {
-    let known = this.#partitions.get(partitionKey);
-    if (known === undefined) {
-      known = { batches: new Map(), end: 0, watermark: 0, epoch: 0, isTruncated: false };
-      this.#partitions.set(partitionKey, known);
-    }
-    return known;
+    return this.#partitions.getOrInsertComputed(partitionKey, () => ({
+      batches: new Map(),
+      end: 0,
+      watermark: 0,
+      epoch: 0,
+      isTruncated: false,
+    }));
   }
 }
 
@@ -257,10 +258,11 @@ export class AcknowledgedRecordsChecker implements ReplicaChecker {
   }
 
   #partition(partitionKey: string): AcknowledgedPartition {
-    let known = this.#partitions.get(partitionKey);
-    if (known === undefined)
-      this.#partitions.set(partitionKey, (known = { offsets: [], epoch: 0, deletedBelow: 0 }));
-    return known;
+    return this.#partitions.getOrInsertComputed(partitionKey, () => ({
+      offsets: [],
+      epoch: 0,
+      deletedBelow: 0,
+    }));
   }
 }
 
@@ -292,8 +294,7 @@ export class AckLevelChecker implements ReplicaChecker {
     const stored = this.#losses.survivingOffset(replica, replica.stored);
     if (watermark > (this.#watermarks.get(partitionKey) ?? 0))
       this.#watermarks.set(partitionKey, watermark);
-    let byNode = this.#stored.get(partitionKey);
-    if (byNode === undefined) this.#stored.set(partitionKey, (byNode = new Map<number, number>()));
+    const byNode = this.#stored.getOrInsertComputed(partitionKey, () => new Map());
     if (stored > (byNode.get(node) ?? 0)) byNode.set(node, stored);
   }
 

@@ -25,15 +25,12 @@ export class KafkaGroupChecker {
   /** All members must see the same `value` for a fact about a generation. */
   agree(generation: number, fact: string, value: string): void {
     const key = `the ${fact} of generation ${generation}`;
-    const known = this.#agreed.get(key) ?? value;
-    this.#agreed.set(key, known);
+    const known = this.#agreed.getOrInsert(key, value);
     if (known !== value) this.#fail('group-generations', `${key} is both ${known} and ${value}`);
   }
 
   joinSent(metadata: string): void {
-    const join = this.#joins.get(metadata) ?? { sent: 0, generations: new Set() };
-    join.sent++;
-    this.#joins.set(metadata, join);
+    this.#joins.getOrInsertComputed(metadata, () => ({ sent: 0, generations: new Set() })).sent++;
   }
 
   /** A leader received a dynamic member's metadata. Each generation needs a join of its own. */

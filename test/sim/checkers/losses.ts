@@ -64,12 +64,11 @@ export class LossTracker implements ReplicaChecker {
 
   changed({ replica, before }: ReplicaChange): void {
     const { partitionKey, role, driver } = replica;
-    let lineage = this.#lineages.get(partitionKey);
-    if (lineage === undefined)
-      this.#lineages.set(
-        partitionKey,
-        (lineage = { epochs: new Map(), history: [], verified: -1 }),
-      );
+    const lineage = this.#lineages.getOrInsertComputed(partitionKey, () => ({
+      epochs: new Map(),
+      history: [],
+      verified: -1,
+    }));
     if (role.kind === 'leader' && before?.role !== role)
       this.#onElected(partitionKey, lineage, driver.state, role);
     // A leadership that starts and ends within one event is never seen, and acknowledged nothing.
@@ -91,8 +90,7 @@ export class LossTracker implements ReplicaChecker {
     const from = divergenceOffset(lineage.history, history);
     const isLate = epoch < (lineage.history.at(-1)?.epoch ?? 0);
     // A leader that learns of its election late may belong to a history that is already lost.
-    const isLost =
-      isLate && [...lineage.epochs.values()].some((entry) => entry.lostFrom < Infinity);
+    const isLost = isLate && lineage.epochs.values().some((entry) => entry.lostFrom < Infinity);
     // The last record of a tiered partition may be only in the bucket.
     const last = own.at(-1) ?? lineage.history.findLast((entry) => entry.startOffset < epochStart);
     lineage.epochs.set(epoch, { follows: last?.epoch, lostFrom: isLost ? from : Infinity });

@@ -112,9 +112,10 @@ export class MetadataChecker implements Checker {
     node: WatchedNode,
     image: MetadataImage | undefined,
   ): void {
-    let last = this.#last[role].get(node);
-    if (last === undefined)
-      this.#last[role].set(node, (last = { image: undefined, start: node.starts }));
+    const last = this.#last[role].getOrInsertComputed(node, () => ({
+      image: undefined,
+      start: node.starts,
+    }));
     if (last.image === image || image === undefined) return;
     const before = last.start === node.starts ? last.image : undefined;
     last.image = image;
@@ -129,8 +130,7 @@ export class MetadataChecker implements Checker {
   }
 
   #compareDigest({ id }: WatchedNode, { revision, history }: MetadataImage): void {
-    const known = this.#digests.get(revision) ?? history.digest;
-    this.#digests.set(revision, known);
+    const known = this.#digests.getOrInsertComputed(revision, () => history.digest);
     if (known !== history.digest)
       throw new Violation('one-history', `node ${id} has a different digest at ${revision}`);
   }

@@ -130,13 +130,12 @@ export class QueueHistory {
   }
 
   #job(offset: number, spec: JobSpec): JobHistory {
-    const job = this.#jobs.get(offset) ?? {
+    const job = this.#jobs.getOrInsert(offset, {
       spec,
       deliveries: [],
       firstReceivedAtMs: Infinity,
       confirmedAtMs: Infinity,
-    };
-    this.#jobs.set(offset, job);
+    });
     if (job.spec.id !== spec.id)
       this.#world.fail('S32', `offset ${offset} holds both job ${job.spec.id} and job ${spec.id}`);
     return job;

@@ -53,8 +53,7 @@ export class TransactionChecker implements Checker {
   check(): void {
     for (const node of this.#cluster.nodes)
       for (const replica of node.replicas) {
-        let tracked = this.#replicas.get(replica);
-        if (tracked === undefined) this.#replicas.set(replica, (tracked = this.#track(replica)));
+        const tracked = this.#replicas.getOrInsertComputed(replica, () => this.#track(replica));
         if (tracked !== null) checkStableOffset(replica, tracked);
       }
   }

@@ -139,7 +139,7 @@ export class BackupScene {
   }
 
   bucketHas(text: string): boolean {
-    return [...this.cluster.bucket.objects.values()].some((bytes) => bytes.includes(text));
+    return this.cluster.bucket.objects.values().some((bytes) => bytes.includes(text));
   }
 
   /** Elects a leader for every partition that has none, accepting any loss. */

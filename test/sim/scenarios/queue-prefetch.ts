@@ -14,7 +14,6 @@ import {
   numbered,
   type QueueFixture,
 } from '../../client/queue/workers.ts';
-import { deferred } from '../../proto/rpc/stream-probe.ts';
 import { tapWork } from '../../support/tap-work.ts';
 import { placementOf } from './transaction-cluster.ts';
 
@@ -24,7 +23,7 @@ export const instant = (length: number) => Array<string>(length).fill('instant')
 export async function startStalling(q: QueueFixture, options?: QueueWorkerOptions) {
   const { client } = await connectWorker(q, 'w');
   const worker = client.queue('mail', options);
-  const stalled = deferred<Job>();
+  const stalled = Promise.withResolvers<Job>();
   void worker.run((job) => (job.text() === 'instant' ? undefined : hang(stalled.resolve(job))));
   return { worker, job: await q.run(stalled.promise) };
 }
@@ -189,7 +188,7 @@ export async function expectLostPrefetchReturns(): Promise<void> {
   await q.send(...numbered(100));
   const { rpc } = q.cluster;
   const runtime = q.cluster.clientRuntime('w');
-  const asked = deferred<void>();
+  const asked = Promise.withResolvers<void>();
   let isStalled = false;
   const connector = tapWork(runtime.connector, (call) => {
     const request = call?.kind === 'receive' ? call.value : undefined;

@@ -97,9 +97,7 @@ export class ScriptedProducer {
   #connect(topic: string, select: number | string): Promise<KafkaTestClient> {
     const { leader = 0 } = placementOf(this.#cluster, topic, select);
     const key = `${topic}/${select}/${leader}`;
-    const connection = this.#connections.get(key) ?? this.#cluster.connectKafka(leader);
-    this.#connections.set(key, connection);
-    return connection;
+    return this.#connections.getOrInsertComputed(key, () => this.#cluster.connectKafka(leader));
   }
 }
 

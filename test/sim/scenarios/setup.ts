@@ -97,10 +97,9 @@ export function createScraper({
 }: World): (node: SimNode, name: string) => Promise<number | undefined> {
   const registries = new Map<SimNode['running'], MetricsRegistry>();
   return async ({ id, running }, name) => {
-    const registry =
-      registries.get(running) ??
-      nodeMetrics(createNodeView({ ...running, nodeId: id, clock: time.clock }));
-    registries.set(running, registry);
+    const registry = registries.getOrInsertComputed(running, () =>
+      nodeMetrics(createNodeView({ ...running, nodeId: id, clock: time.clock })),
+    );
     const lines = (await time.complete(registry.render(), 5_000)).split('\n');
     const line = lines.find((sample) => sample.startsWith(`highwater_${name} `));
     return line === undefined ? undefined : Number(line.split(' ')[1]);

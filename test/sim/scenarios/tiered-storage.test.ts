@@ -413,7 +413,7 @@ describe('the bucket', () => {
     });
     await upload('d');
     await run(admin.deleteTopic('t'));
-    await until(() => [...cluster.bucket.objects.keys()].every((key) => !key.includes(topicId)));
+    await until(() => cluster.bucket.objects.keys().every((key) => !key.includes(topicId)));
   });
 });
 
@@ -444,9 +444,7 @@ describe('turning tiering off', () => {
     await run(admin.alterTopic('t', { 'remote.storage.enable': true }));
     await upload('tiered again');
     expect(await read()).toEqual(['local', 'tiered again']);
-    await until(() =>
-      [...cluster.bucket.objects.keys()].every((key) => !key.includes(`${topicId}/`)),
-    );
+    await until(() => cluster.bucket.objects.keys().every((key) => !key.includes(`${topicId}/`)));
     cluster.node(2)?.restart();
     await send('after a restart');
     expect(await read()).toEqual(['local', 'tiered again', 'after a restart']);

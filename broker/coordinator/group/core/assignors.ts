@@ -64,9 +64,7 @@ function byTopic<Cohort>(cohorts: ReadonlyMap<readonly AssignableTopic[], Cohort
   >();
   for (const [topics, cohort] of cohorts)
     for (const topic of topics) {
-      const entry = entries.get(topic.topicId) ?? { topic, cohorts: [] };
-      entries.set(topic.topicId, entry);
-      entry.cohorts.push(cohort);
+      entries.getOrInsert(topic.topicId, { topic, cohorts: [] }).cohorts.push(cohort);
     }
   return [...entries.values()];
 }
@@ -129,8 +127,10 @@ function assignUniform(candidates: readonly Candidate[]): Targets {
   const idSets = new Map<Candidate['topics'], ReadonlySet<string>>();
   const assignees = candidates.map((candidate, rank): Assignee => {
     const { topics } = candidate;
-    const topicIds = idSets.get(topics) ?? new Set(topics.map(({ topicId }) => topicId));
-    idSets.set(topics, topicIds);
+    const topicIds = idSets.getOrInsertComputed(
+      topics,
+      () => new Set(topics.map(({ topicId }) => topicId)),
+    );
     return { candidate, rank, topicIds, assigned: new Map(), offered: new Queue(), load: 0 };
   });
   const cohorts = Map.groupBy(assignees, ({ candidate }) => candidate.topics);

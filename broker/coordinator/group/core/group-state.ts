@@ -231,11 +231,7 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
     groups.delete(record.group);
     return;
   }
-  let group = groups.get(record.group);
-  if (group === undefined) {
-    group = emptyGroup(record.group);
-    groups.set(record.group, group);
-  }
+  const group = groups.getOrInsertComputed(record.group, () => emptyGroup(record.group));
   group.bytes += addedBytes(group, record);
   switch (record.kind) {
     case 'owner':
@@ -274,12 +270,11 @@ export function replay(groups: Groups, record: GroupRecord, decidedAtMs: number)
       return;
     case 'pending-offset': {
       const { writer, partition, offset, order } = record;
-      const pending: PendingOffsets = group.pendingOffsets.get(writer.producerId) ?? {
+      const pending = group.pendingOffsets.getOrInsert(writer.producerId, {
         writer,
         offsets: new Map(),
-      };
+      });
       pending.offsets.set(partition, { offset, order });
-      group.pendingOffsets.set(writer.producerId, pending);
       return;
     }
     case 'pending-offset-removed': {

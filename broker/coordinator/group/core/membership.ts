@@ -165,7 +165,7 @@ export function decideJoin(
   };
   draft.members.set(request.memberId, member);
   draft.needsNewTargets = previous === undefined || !isSameSubscription(previous, request);
-  if ([...group.members.values()].every(isMixedMember))
+  if (group.members.values().every(isMixedMember))
     draft.assignor = parseAssignor(request.assignor) ?? group.assignor;
   // Never defer a subscription change: the member would briefly be assigned its old topics.
   const isDeferred = deferRebalance && (previous === undefined || !draft.needsNewTargets);

@@ -276,9 +276,9 @@ export function mixedHeartbeatStatus(
   const member = findMixedSender(group, sender);
   if ('code' in member) return member;
   const { epoch, classic, rebalanceTimeoutMs } = member.polling;
-  const hasChanged = [...member.held.values()].some(
-    ({ assignedGeneration, revoked }) => revoked !== undefined || assignedGeneration > epoch,
-  );
+  const hasChanged = member.held
+    .values()
+    .some(({ assignedGeneration, revoked }) => revoked !== undefined || assignedGeneration > epoch);
   return { rejoinWithinMs: hasChanged || classic.owesJoin ? rebalanceTimeoutMs : undefined };
 }
 

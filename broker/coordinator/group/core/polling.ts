@@ -72,9 +72,7 @@ export function checkPoll(
   if (poll.epoch === pollEpochs.leave || poll.epoch === pollEpochs.away) return undefined;
   const { epoch, previousEpoch, isAway } = member.polling;
   const isRetry =
-    poll.epoch === previousEpoch &&
-    poll.owned !== undefined &&
-    [...poll.owned].every((key) => member.held.has(key));
+    poll.epoch === previousEpoch && poll.owned !== undefined && poll.owned.isSubsetOf(member.held);
   if (!isAway && (poll.epoch === epoch || isRetry)) return undefined;
   return rejected(
     'FENCED_MEMBER_EPOCH',

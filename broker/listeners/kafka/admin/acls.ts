@@ -108,9 +108,7 @@ function groupByResource(bindings: readonly Binding[]) {
   const resources = new Map<string, Binding & { acls: Binding[] }>();
   for (const binding of bindings) {
     const key = `${binding.resourceType} ${binding.patternType} ${binding.resourceName}`;
-    const resource = resources.get(key) ?? { ...binding, acls: [] };
-    resource.acls.push(binding);
-    resources.set(key, resource);
+    resources.getOrInsert(key, { ...binding, acls: [] }).acls.push(binding);
   }
   return [...resources.values()];
 }

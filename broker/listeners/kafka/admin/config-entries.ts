@@ -43,19 +43,16 @@ interface Synonym {
 const inheritedEntries = new WeakMap<TopicConfigSources['defaults'], Map<string, ConfigEntry>>();
 
 export function topicConfigEntries(topic: TopicConfigSources): ConfigEntry[] {
-  const shared = inheritedEntries.get(topic.defaults) ?? new Map<string, ConfigEntry>();
-  inheritedEntries.set(topic.defaults, shared);
+  const shared = inheritedEntries.getOrInsert(topic.defaults, new Map());
   const described = describeTopicSettings(topic);
   return acceptedTopicSettings.map((setting, index) => {
     if (topic.config.has(setting.name)) return topicEntry(setting, topic);
     const value = described[index]?.value;
     const key = `${index}=${value}`;
-    const inherited = shared.get(key) ?? {
+    return shared.getOrInsertComputed(key, () => ({
       ...topicEntry(setting, topic),
       value: toKafkaValue(setting, value),
-    };
-    shared.set(key, inherited);
-    return inherited;
+    }));
   });
 }
 

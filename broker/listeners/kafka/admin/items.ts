@@ -72,9 +72,7 @@ export async function runPartitions<Item extends PartitionItem, Result>(
   });
   const topics = new Map<string, (Result & { partitionIndex: number })[]>();
   for (const { item, result } of results) {
-    const partitions = topics.get(item.topic) ?? [];
-    topics.set(item.topic, partitions);
-    partitions.push({ ...result, partitionIndex: item.partitionIndex });
+    topics.getOrInsert(item.topic, []).push({ ...result, partitionIndex: item.partitionIndex });
   }
   return Array.from(topics, ([name, partitions]) => ({ name, partitions }));
 }

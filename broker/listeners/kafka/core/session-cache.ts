@@ -25,8 +25,10 @@ export class SessionCache<Session extends { readonly owner: string }> {
 
   /** Adds a session that is not in the cache. Returns those that were evicted, which may include it. */
   add(session: Session, bytes: number): Session[] {
-    const holding = this.#holdings.get(session.owner) ?? { sessions: new Map(), bytes: 0 };
-    this.#holdings.set(session.owner, holding);
+    const holding = this.#holdings.getOrInsertComputed(session.owner, () => ({
+      sessions: new Map(),
+      bytes: 0,
+    }));
     holding.sessions.set(session, bytes);
     holding.bytes += bytes;
     this.#bytes += bytes;

@@ -222,9 +222,7 @@ class AgeMeter {
     for await (const { value } of reader) {
       const ms = performance.now() - Number(Buffer.from(value ?? '').toString());
       onAge(node, ms);
-      const ages = this.#ages.get(node) ?? [];
-      ages.push(ms);
-      this.#ages.set(node, ages);
+      this.#ages.getOrInsert(node, []).push(ms);
     }
   }
 }

@@ -3,5 +3,3 @@ import { BrowserBuffer } from './buffer.ts';
 import { nextTick, setImmediate } from './event-loop.ts';
 
 Object.assign(globalThis, { Buffer: BrowserBuffer, process: { nextTick }, setImmediate });
-// Older browsers lack this, which only adds the caller's frames to an error's stack.
-if (!Reflect.has(Error, 'captureStackTrace')) Error.captureStackTrace = () => undefined;

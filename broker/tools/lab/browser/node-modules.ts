@@ -15,7 +15,6 @@ export const inspect = Object.assign(
 
 // A worker has one realm, so `instanceof` is enough.
 export const isDate = (value: unknown): boolean => value instanceof Date;
-export const isNativeError = (value: unknown): boolean => value instanceof Error;
 export const isPromise = (value: unknown): boolean => value instanceof Promise;
 export const isUint8Array = (value: unknown): boolean => value instanceof Uint8Array;
 

@@ -135,7 +135,7 @@ export function observeBrokers(
 function observationOf({ brokers }: DegradationTracker, broker: BrokerImage): Observation {
   const { nodeId, brokerEpoch, storageId } = broker;
   const machine = broker.machine ?? nodeId;
-  const seen: Observation = brokers.get(nodeId) ?? {
+  const seen = brokers.getOrInsert(nodeId, {
     brokerEpoch,
     storageId,
     machine,
@@ -147,8 +147,7 @@ function observationOf({ brokers }: DegradationTracker, broker: BrokerImage): Ob
     isShuttingDown: false,
     returnsMs: { 'lost-lease': [], crash: [], shutdown: [] },
     servedProbationMs: 0,
-  };
-  brokers.set(nodeId, seen);
+  });
   if (seen.brokerEpoch === brokerEpoch) return seen;
   if (seen.lease !== 'never-held') seen.lease = seen.isShuttingDown ? 'shutdown' : 'crash';
   seen.scores['full-disk'] = 0;
@@ -280,13 +279,15 @@ function shareOfMachines(
 /** Whether idle brokers should measure their disks, because one disk is slow or may be. */
 export function needsDiskProbes({ brokers, options }: DegradationTracker): boolean {
   if (brokers.size < 2) return false;
-  return [...brokers.values()].some(
-    ({ disk, scores, degradation }) =>
-      disk !== undefined &&
-      ((disk.flushMs ?? 0) >= options.slowFlushMs ||
-        scores['slow-disk'] > 0 ||
-        degradation?.cause === 'slow-disk'),
-  );
+  return brokers
+    .values()
+    .some(
+      ({ disk, scores, degradation }) =>
+        disk !== undefined &&
+        ((disk.flushMs ?? 0) >= options.slowFlushMs ||
+          scores['slow-disk'] > 0 ||
+          degradation?.cause === 'slow-disk'),
+    );
 }
 
 /**

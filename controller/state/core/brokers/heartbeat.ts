@@ -168,9 +168,9 @@ export function registeredBroker(
  */
 function sharedAddressEvents(image: MetadataImage, broker: BrokerImage): EventDraft[] {
   const address = formatHostPort(broker);
-  const other = [...image.brokers.values()].find(
-    (candidate) => candidate.state === 'active' && formatHostPort(candidate) === address,
-  );
+  const other = image.brokers
+    .values()
+    .find((candidate) => candidate.state === 'active' && formatHostPort(candidate) === address);
   if (other === undefined) return [];
   return [
     {
@@ -229,7 +229,7 @@ function isNeededByTransfer(
   { transfers, elections }: HeartbeatContext,
   node: NodeId,
 ): boolean {
-  return [...transfers.inFlight.values()].some(({ leader, topicId, partition }) => {
+  return transfers.inFlight.values().some(({ leader, topicId, partition }) => {
     const state = partitionOf(image, topicId, partition);
     if (state?.successor === undefined || state.leader !== undefined) return false;
     if (findElection(elections, topicId, partition)?.isOverdue) return false;

@@ -292,9 +292,7 @@ class RepairRound {
 
   #candidatesFor(replicas: readonly NodeId[], from: NodeId): readonly Candidate[] {
     const key = `${from} ${replicas.join()}`;
-    const candidates = this.#candidates.get(key) ?? this.#findCandidates(replicas, from);
-    this.#candidates.set(key, candidates);
-    return candidates;
+    return this.#candidates.getOrInsertComputed(key, () => this.#findCandidates(replicas, from));
   }
 
   /**

@@ -240,7 +240,7 @@ class MigrationRun {
   /** The owner of a random partition can commit it in a transaction, and its former owners cannot. */
   async #checkCommits(): Promise<void> {
     const partition = this.#random.below(partitions.length);
-    const owner = [...this.#slots.values()].find(({ owned }) => owned.includes(partition));
+    const owner = this.#slots.values().find(({ owned }) => owned.includes(partition));
     if (owner === undefined) return;
     const current = { ...owner.id, generation: owner.generation, partition };
     this.#claims.set(`${current.memberId}/${partition}`, current);

@@ -107,8 +107,7 @@ export class ProducerSequences {
   /** The sequence of a producer's next batch; -1 for one without an id. */
   take(model: LogModel, producerId: number, count: number): number {
     if (producerId < 0) return -1;
-    const next = this.#next.get(model) ?? new Map<number, number>();
-    this.#next.set(model, next);
+    const next = this.#next.getOrInsert(model, new Map());
     const sequence = next.get(producerId) ?? 0;
     next.set(producerId, sequence + count);
     return sequence;

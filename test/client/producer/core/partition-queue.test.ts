@@ -43,7 +43,7 @@ describe('producer partition queue', () => {
     harness.handle(brokerError('NOT_ENOUGH_REPLICAS'));
     harness.finish();
     expect(harness.log.values).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
-    expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
+    expect(harness.outcomes.values().every((outcome) => outcome === 'written')).toBe(true);
   });
 
   it.each(['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION'] as const)(
@@ -55,7 +55,7 @@ describe('producer partition queue', () => {
       harness.handle(brokerError(code));
       harness.finish();
       expect(harness.log.values).toEqual([0, 1]);
-      expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
+      expect(harness.outcomes.values().every((outcome) => outcome === 'written')).toBe(true);
     },
   );
 
@@ -67,7 +67,7 @@ describe('producer partition queue', () => {
     harness.disconnect(false);
     harness.finish();
     expect(harness.log.values).toEqual([0, 1, 2, 3, 4]);
-    expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
+    expect(harness.outcomes.values().every((outcome) => outcome === 'written')).toBe(true);
   });
 
   it('reports DUPLICATE_SEQUENCE as maybe-written', () => {
@@ -130,7 +130,7 @@ describe('producer partition queue', () => {
     harness.handle(brokerError('RECORD_TOO_LARGE'));
     harness.finish();
     expect(harness.log.values).toEqual([0, 1, 2, 3, 4, 5, 6]);
-    expect([...harness.outcomes.values()].every((outcome) => outcome === 'written')).toBe(true);
+    expect(harness.outcomes.values().every((outcome) => outcome === 'written')).toBe(true);
     expect(harness.queue.sequence.identity?.producerEpoch).toBe(0);
   });
 

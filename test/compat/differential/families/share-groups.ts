@@ -209,7 +209,7 @@ class ShareGroup {
     // Nothing else would tell when Kafka has finished closing the session.
     if (member.held.size === 0) return;
     // Highwater delivers records in smaller groups once they have been abandoned twice.
-    if ([...member.held.values()].some((count) => count > 1)) return;
+    if (member.held.values().some((count) => count > 1)) return;
     await this.#s.step(shareAcknowledgeApi, 1, {
       ...this.#request(member),
       shareSessionEpoch: -1,

@@ -17,8 +17,7 @@ const open = (stream: number, path: string, flags = 0) =>
 
 // Closing the chat stream completes the echo call with a response over the memory limit.
 const server = new GrpcServer({ clock: realClock, limits: { maxUnreadResponseBytes: 100 } });
-let respond: (bytes: Buffer) => void;
-const pendingResponse = new Promise<Buffer>((resolve) => (respond = resolve));
+const { promise: pendingResponse, resolve: respond } = Promise.withResolvers<Buffer>();
 server.unary(echo, () => pendingResponse);
 server.stream(chat, (stream) => ({
   onMessage: (message) => void stream.send(message),

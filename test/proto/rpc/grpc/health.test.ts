@@ -48,10 +48,7 @@ describe('gRPC health service', () => {
     fixture = new GrpcFixture();
     const channel = await fixture.start();
     const seen: number[] = [];
-    let onMessage = () => {};
-    const first = new Promise<void>((resolve) => {
-      onMessage = resolve;
-    });
+    const { promise: first, resolve: onMessage } = Promise.withResolvers<void>();
     const closed = new Promise<unknown>((resolve) => {
       const handlers: RpcStreamHandlers<{ status: number }> = {
         onMessage: ({ status }) => {

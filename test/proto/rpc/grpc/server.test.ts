@@ -12,7 +12,7 @@ import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { describeRpc } from '../rpc.conformance.ts';
 import { openChat, text, timeoutMs } from '../rpc-fixture.ts';
-import { deferred, StreamProbe } from '../stream-probe.ts';
+import { StreamProbe } from '../stream-probe.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 import { endOf, frame, RawClient } from './raw-client.ts';
 import { preface } from './raw-frames.ts';
@@ -368,7 +368,7 @@ describe('GrpcServer keepalive', () => {
   }, async () => {
     const connector = new GrpcConnector({ clock: realClock, windowBytes: 2 * responseBytes });
     fixture = new GrpcFixture({ limits: { keepaliveMs: 500, keepaliveTimeoutMs: 500 } }, connector);
-    const received = deferred<void>();
+    const received = Promise.withResolvers<void>();
     fixture.server.unary(echo, () => {
       fixture.forgetConnections();
       received.resolve();

@@ -58,13 +58,12 @@ export class KafkaConsumer {
       await this.#brokers.refresh();
       const byLeader = new Map<number, Position[]>();
       for (const [partition, leader] of this.#brokers.leaders) {
-        const position = positions.get(partition) ?? {
+        const position = positions.getOrInsert(partition, {
           partition,
           offset: 0,
           recordEpoch: -1,
           validatedEpoch: -1,
-        };
-        positions.set(partition, position);
+        });
         if (await this.#validate(position, leader))
           byLeader.set(leader.leaderId, [...(byLeader.get(leader.leaderId) ?? []), position]);
       }
@@ -93,8 +92,10 @@ export class KafkaConsumer {
 
   async *#fetch(nodeId: number, positions: readonly Position[]): AsyncGenerator<ObservedRecord> {
     const { topic, topicId, random } = this.#brokers;
-    const session = this.#sessions.get(nodeId) ?? new FetchSessionClient(random.below(4) > 0);
-    this.#sessions.set(nodeId, session);
+    const session = this.#sessions.getOrInsertComputed(
+      nodeId,
+      () => new FetchSessionClient(random.below(4) > 0),
+    );
     const wanted = positions.map(({ partition, offset, validatedEpoch }) => ({
       ...(this.#version < 13 ? { topic } : { topicId }),
       partition,

@@ -41,8 +41,7 @@ export class SeenRecords {
     isLost: (epoch: number) => boolean,
   ): string | undefined {
     if (isLost(record.epoch)) return undefined;
-    let seen = this.values.get(partitionKey);
-    if (seen === undefined) this.values.set(partitionKey, (seen = new Map<number, SeenRecord>()));
+    const seen = this.values.getOrInsertComputed(partitionKey, () => new Map());
     const known = seen.get(offset);
     const kept = known === undefined || isLost(known.epoch) ? record : known;
     seen.set(offset, kept);

@@ -151,10 +151,9 @@ export class RawWorker {
     request: NoInfer<Request>,
     maxWaitMs = 0,
   ): Promise<Response> {
-    const channel =
-      this.#channels.get(this.nodeId) ??
-      this.#connector.connect(`host-${this.nodeId}:9092`, 'queue');
-    this.#channels.set(this.nodeId, channel);
+    const channel = this.#channels.getOrInsertComputed(this.nodeId, () =>
+      this.#connector.connect(`host-${this.nodeId}:9092`, 'queue'),
+    );
     return channel
       .unary(method, request, { timeoutMs: maxWaitMs + 1_500 })
       .catch((caught: unknown) => {

@@ -140,7 +140,7 @@ describe('range assignor', () => {
           .map((key) => Number(key.slice(37)));
       expect(numbers('a')).toEqual(numbers('b'));
     }
-    expect([...targets.values()].reduce((sum, target) => sum + target.size, 0)).toBe(14);
+    expect(targets.values().reduce((sum, target) => sum + target.size, 0)).toBe(14);
   });
 });
 
