@@ -32,7 +32,7 @@ function namesOf(matches: (locked: LockedPackage) => boolean): string[] {
 
 describe('package-lock.json', () => {
   it('has only packages that run on the oldest supported Node', () => {
-    const oldest = manifest.engines.node.replace('>=', '');
+    const oldest = `${manifest.engines.node.replace('>=', '')}.0.0`;
     expect(namesOf(({ engines }) => !satisfies(oldest, engines?.node ?? '*'))).toEqual([]);
   });
 

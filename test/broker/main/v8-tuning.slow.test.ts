@@ -1,5 +1,3 @@
-/** The V8 flags differ between Node versions, so `.ci/run` runs this on several. */
-
 import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
