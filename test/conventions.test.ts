@@ -30,6 +30,8 @@ describe('source files', () => {
     ['suppressed type errors', /(?<!'\/\/ )@ts-(ignore|nocheck|expect-error)/],
     ['suppressed lint rules', /(oxlint|eslint)-disable/],
     ['focused or unfinished tests', /\b(it|test|describe)\.(only|todo|fails)\b/],
+    // The linter finds a floating promise, but accepts `void`, with which a false property would pass.
+    ['properties that are not awaited', /(?<!await )\bfc\.(assert|check|sample)\(|void forAll\(/],
     ['markup built from strings', /dangerouslySetInnerHTML|\.innerHTML\b/],
     ['machine-specific paths', /\/(work|root|home)\/[a-z]/],
   ])('contain no %s', (_, pattern) => {

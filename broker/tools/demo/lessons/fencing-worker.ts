@@ -1,5 +1,4 @@
 /** The lock holder of the fencing lesson. It runs as a process of its own, so that it can be frozen. */
-import { once } from 'node:events';
 import { connect } from '../../../../client/index.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 
@@ -19,7 +18,7 @@ await write(2);
 if (lock.isHeld) {
   // The lesson freezes this process here, between the check and the write.
   process.send?.(String(token));
-  await once(process, 'message');
+  await new Promise((resolve) => process.once('message', resolve));
   process.send?.(
     await write(3).then(
       () => 'accepted',

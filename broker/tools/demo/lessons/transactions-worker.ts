@@ -1,5 +1,4 @@
 /** The processor of the transactions lesson. It runs as a process of its own, so that it can be killed. */
-import { once } from 'node:events';
 import { connect, type ReadRecord, type Transaction } from '../../../../client/index.ts';
 
 const [ledger = '', haltAt, ...brokers] = process.argv.slice(2);
@@ -19,7 +18,7 @@ async function book(transfer: ReadRecord, writer: Pick<Transaction, 'send'>): Pr
   if (String(transfer.key) === haltAt) {
     // The lesson kills this process here, between the debit and the credit.
     process.send?.('debited');
-    await once(process, 'message');
+    await new Promise((resolve) => process.once('message', resolve));
   }
   await writer.send({ ...entry, partition: 1, value: transfer.text() });
 }
