@@ -13,9 +13,13 @@ if (Number.parseInt(process.versions.node, 10) < minNodeVersion) {
   process.exit(1);
 }
 
-// Saves about a third of the start-up time. The cache holds executable code, so it lies beside the
-// code and not in the default place, where any user could plant it. A read-only install goes without.
-process.getBuiltinModule('node:module').enableCompileCache?.(`${__dirname}/../../../.cache`);
+// The compile cache saves about a third of the start-up time. It holds executable code, so it lies in
+// the package, and not in Node's default place, where any user could plant it. A read-only install goes
+// without. Servers compile with other V8 flags, so they would evict the entries of other commands.
+const isServer = ['server', 'test-server'].includes(String(process.argv[2]));
+const cache = `${__dirname}/../../../.cache/${isServer ? 'server' : 'commands'}`;
+process.getBuiltinModule('node:module').enableCompileCache?.(cache);
+
 // Loading the first ES module creates the libuv thread pool. Flushes occupy some threads for as
 // long as the disk is busy, so leave enough for reads and writes.
 process.env['UV_THREADPOOL_SIZE'] ??= '8';
