@@ -17,13 +17,13 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 20
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 26
-      - uses: azure/setup-helm@v4
+          node-version-file: .node-version
+      - uses: azure/setup-helm@v5
       - run: npm ci
       - run: .ci/package "${GITHUB_REF_NAME#v}" "$GITHUB_REPOSITORY" "$RUNNER_TEMP/release"
       - name: Start a cluster from the image, and write to it from the host
@@ -33,7 +33,7 @@ jobs:
           docker compose -f deploy/compose.yaml exec -T node-1 highwater cluster health --wait
           node dist/broker/tools/cli/highwater.cjs topic create orders
           echo order | node dist/broker/tools/cli/highwater.cjs produce orders
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: release
           path: ${{ runner.temp }}/release
@@ -51,20 +51,20 @@ jobs:
       GH_TOKEN: ${{ github.token }}
       IS_PRERELEASE: ${{ contains(github.ref_name, '-') }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: release
           path: ${{ runner.temp }}/release
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 26
+          node-version-file: .node-version
           registry-url: https://registry.npmjs.org
-      - uses: azure/setup-helm@v4
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
+      - uses: azure/setup-helm@v5
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
       - name: Image
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GH_TOKEN"

@@ -27,20 +27,17 @@ jobs:
           - name: soak-2
             run: npm run -s test:soak -- --shard 2/2
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - name: Choose the image's Node
-        run: |
-          sed -n 's/^ARG BASE_IMAGE=node:\([0-9][0-9]*\).*/IMAGE_NODE=\1/p' deploy/Dockerfile >> "$GITHUB_ENV"
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: ${{ env.IMAGE_NODE }}
+          node-version-file: .node-version
           cache: npm
       - run: npm ci && npm run -s compile
       - name: Search
         run: ${{ matrix.run }}
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: failure()
         with:
           name: test-results-${{ matrix.name }}
