@@ -1,6 +1,6 @@
 /**
  * Compares Highwater's client with other Node clients, on the workloads of `workloads.ts`. Each client
- * has one process for the whole run, and everything runs on the image's Node, which two of them need.
+ * has one process for the whole run.
  */
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -14,12 +14,9 @@ import { finishWriteback } from '../harness/page-cache.ts';
 import {
   clientPackages,
   clientPath,
-  imageNode,
-  imageNodeVersion,
   natsServer,
   natsVersion,
   type PeerClient,
-  requireInstalled,
 } from '../peers/locations.ts';
 import { startNats, startRedis } from '../peers/peer-cluster.ts';
 import type { Request, Sample } from './client-worker.ts';
@@ -40,7 +37,6 @@ export const clientsBench: Bench = {
 
 async function measure(context: BenchContext) {
   const { run } = context;
-  requireInstalled(imageNode);
   const skipped: Record<string, string> = {};
   for (const contender of contenders) {
     const reason = findMissing(contender);
@@ -70,7 +66,7 @@ async function measure(context: BenchContext) {
   for (const row of selected) await run.measure(roundCount, row);
   const packages = Object.values(clientPackages).flatMap((versions) => Object.entries(versions));
   const versions = [
-    `Node ${imageNodeVersion}`,
+    `Node ${process.versions.node}`,
     ...packages.map((entry) => entry.join(' ')),
     `NATS ${natsVersion}`,
     `Redis ${redisVersion() ?? 'missing'}`,
@@ -174,7 +170,7 @@ class Testbed implements AsyncDisposable {
     const brokers = this.#brokers.get(server) ?? (await this.#start(server));
     this.#brokers.set(server, brokers);
     const file = new URL('./client-worker.ts', import.meta.url);
-    const client: Client = startWorker(file, { execPath: imageNode, timeoutMs: 120_000 });
+    const client: Client = startWorker(file, { timeoutMs: 120_000 });
     this.#clients.set(`${role} ${name}`, client);
     this.#stops.push(() => client.close());
     const adapter = `${name}.${asPeer(contender) === undefined ? 'ts' : 'mjs'}`;
@@ -195,7 +191,7 @@ class Testbed implements AsyncDisposable {
       return peer.brokers;
     }
     const nodes = server === 'cluster' ? 3 : 1;
-    const local = await startHighwater(this.#context, { nodes, execPath: imageNode });
+    const local = await startHighwater(this.#context, { nodes });
     this.#stops.push(() => local[Symbol.asyncDispose]());
     return local.processes.brokers;
   }
@@ -214,6 +210,6 @@ async function measureImport(contender: Contender): Promise<Figures> {
     const [ms, { user, system }] = [performance.now() - startMs, process.cpuUsage(cpu)];
     console.log(JSON.stringify({ ms, cpu_us: user + system }));`;
   const argv = ['--input-type=module', '--eval', script];
-  const { stdout } = await promisify(execFile)(imageNode, argv, { cwd: homeOf(contender) });
+  const { stdout } = await promisify(execFile)(process.execPath, argv, { cwd: homeOf(contender) });
   return JSON.parse(stdout) as Figures;
 }

@@ -1,7 +1,6 @@
 /**
  * Compares Highwater with Apache Kafka and NATS JetStream. A row is named after its load and its system:
- * `highwater` runs on the container image's Node, `this_node` on the Node that runs the benchmark, and both
- * get franz-go like `kafka`. `own_client` is the first of them under its own client.
+ * `highwater` and `kafka` both get franz-go, and `own_client` is Highwater under its own client.
  */
 import type { Figures } from '../../broker/tools/bench/result.ts';
 import type { Contenders } from '../../broker/tools/bench/run.ts';
@@ -9,14 +8,7 @@ import { type Bench, type BenchContext } from '../bench.ts';
 import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
 import { waitForQuietMachine } from '../harness/page-cache.ts';
 import { driverNote } from '../peers/driver.ts';
-import {
-  driverProgram,
-  imageNode,
-  imageNodeVersion,
-  kafkaVersion,
-  natsVersion,
-  requireInstalled,
-} from '../peers/locations.ts';
+import { driverProgram, kafkaVersion, natsVersion, requireInstalled } from '../peers/locations.ts';
 import { jvmFlags, kafkaSettings, startKafka, startNats } from '../peers/peer-cluster.ts';
 import { compareRegions, regionsNote } from './regions.ts';
 import { type Flush, partitionCount, System, startSystem } from './system.ts';
@@ -49,7 +41,7 @@ const conditions = {
   records: `1,024 random bytes, no key, ${partitionCount} partitions, a new topic per round, which is read back`,
   ...workloadNotes,
   client: driverNote,
-  highwater: `Node ${imageNodeVersion}, with no flags apart from the probe that reads the heap statistics`,
+  highwater: 'no flags for Node, apart from the probe that reads the heap statistics',
   own_client: 'sendBatch with 32 MiB in flight; a group consumer that iterates over records',
   kafka: kafkaVersion,
   kafka_settings: [...jvmFlags, ...kafkaSettings].join(' '),
@@ -74,7 +66,7 @@ export const compareBench: Bench = {
   rows: [...loads, 'regions'],
   async measure(context) {
     const { run, rows, isQuick, scale } = context;
-    for (const path of [driverProgram, imageNode]) requireInstalled(path);
+    requireInstalled(driverProgram);
     const size = { rounds: isQuick ? 3 : 7, seconds: (isQuick ? 6 : 20) * scale };
     if (loads.some((name) => rows.includes(name))) await compareOnLoopback(context, size);
     if (rows.includes('regions'))
@@ -93,14 +85,9 @@ interface Size {
 
 async function compareOnLoopback(context: BenchContext, size: Size): Promise<void> {
   await using kafka = await startKafka(context.directory);
-  await using image = await startSystem(context, { execPath: imageNode });
-  await using current = await startSystem(context);
-  await using ownClient = await openOwnClient(context, image.local, []);
-  const systems = {
-    highwater: image.system,
-    kafka: new System('kafka', kafka),
-    this_node: current.system,
-  };
+  await using highwater = await startSystem(context);
+  await using ownClient = await openOwnClient(context, highwater.local, []);
+  const systems = { highwater: highwater.system, kafka: new System('kafka', kafka) };
   const comparison = new Comparison(context, size, systems, ownClient);
   for (const load of loads.filter((name) => context.rows.includes(name)))
     await (isWorkload(load) ? comparison.workload(load) : comparison[load]()).catch(
@@ -108,9 +95,7 @@ async function compareOnLoopback(context: BenchContext, size: Size): Promise<voi
     );
 }
 
-/** Kafka is in the middle, so that it runs next to both systems that are compared with it. */
-const everySystem = ['highwater', 'kafka', 'this_node'] as const;
-const ours = ['highwater', 'this_node'] as const;
+const everySystem = ['highwater', 'kafka'] as const;
 type SystemName = (typeof everySystem)[number];
 type Round = (system: System) => Promise<Figures>;
 
@@ -146,7 +131,7 @@ class Comparison {
     // Kafka's rate of small requests rises so slowly that rounds agree long before it is warm.
     if (name === 'awaited') await this.#warmUpLonger(name, lasting(3), lasting(25));
     await run.warmUpUntilStable('cpu_us_per_record', this.#rows(['kafka'], name, lasting(1)));
-    await run.warmUp(2, this.#rows(ours, name, lasting(1)));
+    await run.warmUp(2, this.#rows(['highwater'], name, lasting(1)));
     await this.#measure(name, this.#rows(everySystem, name, lasting(1)));
   }
 
@@ -193,7 +178,7 @@ class Comparison {
         system.transactions(length * seconds, 8);
     await this.#warmUpLonger('transactions', many(2), many(12));
     await run.warmUpUntilStable('per_s', this.#rows(['kafka'], 'transactions', round));
-    await run.warmUp(1, this.#rows(ours, 'transactions', round));
+    await run.warmUp(1, this.#rows(['highwater'], 'transactions', round));
     await this.#measure('transactions', this.#rows(everySystem, 'transactions', round));
   }
 
@@ -219,7 +204,7 @@ class Comparison {
   async failover(): Promise<void> {
     const { run, isQuick } = this.#context;
     const round: Round = (system) => system.killLeader();
-    await run.measure(this.#size.rounds, this.#rows(ours, 'failover', round));
+    await run.measure(this.#size.rounds, this.#rows(['highwater'], 'failover', round));
     // Kafka's gap is set by its session timeout, and each trial takes about half a minute.
     await run.measure(isQuick ? 1 : 3, this.#rows(['kafka'], 'failover', round));
   }
@@ -238,7 +223,10 @@ class Comparison {
   }
 
   #warmUpLonger(load: string, onOurs: Round, onKafka: Round): Promise<void> {
-    const rows = { ...this.#rows(ours, load, onOurs), ...this.#rows(['kafka'], load, onKafka) };
+    const rows = {
+      ...this.#rows(['highwater'], load, onOurs),
+      ...this.#rows(['kafka'], load, onKafka),
+    };
     return this.#context.run.warmUp(1, rows);
   }
 

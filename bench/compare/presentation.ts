@@ -2,7 +2,6 @@
 import { type BenchResult, spreadOf } from '../../broker/tools/bench/result.ts';
 import { formatFigure } from '../../client/cli/report/figures.ts';
 import { formatCell, type Presentation } from '../harness/presentation.ts';
-import { imageNodeVersion } from '../peers/locations.ts';
 
 type Line = readonly [load: string, figure: string, title: string];
 
@@ -39,36 +38,26 @@ const lines: readonly Line[] = [
   ['regions_transactions', 'per_s', 'Across regions: transactions per second'],
 ];
 
-const nodeName = (version: string): string => `Node ${/\d+/.exec(version)?.[0]}`;
+const systems = [
+  { name: 'highwater', label: 'Highwater', color: 0 },
+  { name: 'own_client', label: 'With its own client', color: 4 },
+  { name: 'kafka', label: 'Kafka', color: 1 },
+  { name: 'nats', label: 'NATS', color: 5 },
+];
 
 /** Leaves out whatever was not measured. */
 export function presentComparison(result: BenchResult): Presentation {
-  const thisNode = nodeName(result.machine.node);
-  const systems = [
-    { name: 'highwater', label: `Highwater on ${nodeName(imageNodeVersion)}`, color: 0 },
-    { name: 'this_node', label: `On ${thisNode}`, color: 2 },
-    { name: 'own_client', label: 'With its own client', color: 4 },
-    { name: 'kafka', label: 'Kafka', color: 1 },
-    { name: 'nats', label: 'NATS', color: 5 },
-  ];
   const spread = ([load, figure]: Line, system: string) =>
     spreadOf(result, `${load}_${system}`, figure);
-  const beats = (peer: string, system: string, line: Line): boolean => {
-    const [own = NaN, theirs = NaN] = [system, peer].map((name) => spread(line, name)?.median);
+  const wins = (peer: string, line: Line): boolean => {
+    const [own = NaN, theirs = NaN] = ['highwater', peer].map((name) => spread(line, name)?.median);
     return line[1].endsWith('per_s') ? theirs > own : theirs < own;
   };
-  const listWins = (peer: string): string => {
-    const wins = lines.flatMap((line) => {
-      const name = `*${line[2].replace(/ \(.*/, '')}*`;
-      if (beats(peer, 'highwater', line)) return [name];
-      return beats(peer, 'this_node', line) ? [`${name} (only on ${thisNode})`] : [];
-    });
-    return wins.join('; ') || 'no row of this run';
-  };
-  const isLost = (line: Line): boolean =>
-    ['kafka', 'nats'].some(
-      (peer) => beats(peer, 'highwater', line) || beats(peer, 'this_node', line),
-    );
+  const listWins = (peer: string): string =>
+    lines
+      .filter((line) => wins(peer, line))
+      .map((line) => `*${line[2].replace(/ \(.*/, '')}*`)
+      .join('; ') || 'no row of this run';
   const measured = lines.filter((line) => systems.some(({ name }) => spread(line, name)));
   const table = (shown: readonly Line[], cell: typeof formatCell) => [
     ['', ...systems.map(({ label }) => label)],
@@ -92,7 +81,9 @@ export function presentComparison(result: BenchResult): Presentation {
       }),
     })),
     highlights: table(
-      measured.filter((line) => charted.includes(line) || isLost(line)),
+      measured.filter(
+        (line) => charted.includes(line) || wins('kafka', line) || wins('nats', line),
+      ),
       (cell) => formatFigure(cell?.median),
     ),
     table: table(measured, formatCell),

@@ -1,28 +1,17 @@
 /**
- * `npm run peers`: builds the load driver, and installs Kafka, MirrorMaker, NATS, other Node clients and
- * the image's version of Node unless they are there. Needs Go, Maven and Java 25. `npm run peers -- clients`
+ * `npm run peers`: builds the load driver, and installs Kafka, MirrorMaker, NATS and other Node clients
+ * unless they are there. Needs Go, Maven and Java 25. `npm run peers -- clients`
  * installs only what that benchmark uses, and needs no Java. Exits with 1 if a step fails.
  */
 import { spawnSync } from 'node:child_process';
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { delimiter, dirname, join } from 'node:path';
+import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { exitWithUsage, parseToolOptions } from '../../test/support/tool-options.ts';
 import {
   clientPackages,
   clientPath,
   driverProgram,
   driverSource,
-  imageNode,
-  imageNodeHome,
-  imageNodeVersion,
   kafkaJars,
   kafkaVersion,
   mirrorMakerJars,
@@ -30,7 +19,6 @@ import {
   natsVersion,
   type PeerClient,
   peersPath,
-  requireInstalled,
 } from './locations.ts';
 
 /** Returns an installer for some of Kafka's artifacts, with their whole class path. */
@@ -65,31 +53,19 @@ function installNats(workPath: string): void {
 }
 
 /**
- * Describes a client that is installed for the image's Node. If Confluent's cannot download its binary, it
- * compiles librdkafka. Dynamic linking lets that build use the system's libraries, and download nothing.
+ * Describes a client that is installed from npm. If Confluent's cannot download its binary, it compiles
+ * librdkafka. With this Node's own headers and the system's libraries, that build downloads nothing.
  */
 function npmPeer(client: PeerClient) {
   const packages = Object.entries(clientPackages[client]).map((entry) => entry.join('@'));
   const install = (workPath: string): void => {
-    requireInstalled(imageNode);
     run('npm', ['install', '--prefix', '.', ...packages], workPath, {
-      PATH: [dirname(imageNode), process.env['PATH']].join(delimiter),
-      npm_config_nodedir: imageNodeHome,
+      npm_config_nodedir: join(process.execPath, '../..'),
       CKJS_LINKING: 'dynamic',
     });
     renameSync(workPath, clientPath(client));
   };
   return { name: packages.join(', '), isInstalled: existsSync(clientPath(client)), install };
-}
-
-function installNode(workPath: string): void {
-  run('npm', ['install', '--prefix', '.', `node@${imageNodeVersion}`], workPath);
-  // The distribution is in a package that is named after the platform.
-  const packages = join(workPath, 'node_modules/node/node_modules');
-  for (const name of readdirSync(packages))
-    if (existsSync(join(packages, name, 'include')))
-      renameSync(join(packages, name), imageNodeHome);
-  requireInstalled(imageNode);
 }
 
 function buildDriver(): void {
@@ -127,7 +103,6 @@ const kafkaPeers = [
 ];
 const clientPeers = [
   { name: `NATS ${natsVersion}`, isInstalled: existsSync(natsServer), install: installNats },
-  { name: `Node ${imageNodeVersion}`, isInstalled: existsSync(imageNode), install: installNode },
   ...(Object.keys(clientPackages) as PeerClient[]).map(npmPeer),
 ];
 const usage = `Installs what the comparisons need into ${peersPath}. BENCH_PEERS names another place.

@@ -9,8 +9,6 @@ import { UsageError } from '../../client/cli/command.ts';
 
 export const kafkaVersion = '4.4.0';
 export const natsVersion = 'v2.15.4';
-/** A release of the major version in deploy/Dockerfile. */
-export const imageNodeVersion = '26.15.1';
 
 /** The npm packages of the other Node clients, with their versions. */
 export const clientPackages = {
@@ -33,9 +31,6 @@ export const peersPath =
 export const kafkaJars = join(peersPath, `kafka-${kafkaVersion}`);
 export const mirrorMakerJars = join(peersPath, `mirror-maker-${kafkaVersion}`);
 export const natsServer = join(peersPath, `nats-${natsVersion}`, 'nats-server');
-/** Node's whole distribution, because building a native addon needs its headers. */
-export const imageNodeHome = join(peersPath, `nodejs-${imageNodeVersion}`);
-export const imageNode = join(imageNodeHome, 'bin', 'node');
 export const driverProgram = join(peersPath, 'driver');
 export const driverSource = fileURLToPath(new URL('../driver', import.meta.url));
 

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { freePorts } from '../../broker/testing/free-ports.ts';
 import { programOf } from '../harness/baseline.ts';
-import { imageNode, kafkaJars, natsServer, requireInstalled } from './locations.ts';
+import { kafkaJars, natsServer, requireInstalled } from './locations.ts';
 
 const readyTimeoutMs = 240_000;
 
@@ -107,7 +107,7 @@ export function startKafka(
   );
 }
 
-/** Starts plain `highwater server` processes on the image's Node, in the same way as a peer. */
+/** Starts plain `highwater server` processes in the same way as a peer. */
 export function startPlacedHighwater(
   directory: string,
   placement: Placement,
@@ -120,7 +120,13 @@ export function startPlacedHighwater(
       `--quorum=${votersOf(plans)}`,
       ...addresses,
     ];
-    return Promise.resolve([imageNode, programOf('.'), 'server', '--insecure-listen', ...flags]);
+    return Promise.resolve([
+      process.execPath,
+      programOf('.'),
+      'server',
+      '--insecure-listen',
+      ...flags,
+    ]);
   });
 }
 

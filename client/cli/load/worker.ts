@@ -18,8 +18,6 @@ export interface Worker<Request, Response> {
 }
 
 export interface WorkerOptions {
-  /** The Node executable. Defaults to that of this process. */
-  readonly execPath?: string;
   /** Options for Node. */
   readonly flags?: readonly string[];
   /** Kills a worker that takes longer for one call. */
@@ -33,10 +31,9 @@ type Message<Body> = readonly [id: number, body: Body];
 
 export function startWorker<Request extends object, Response>(
   file: URL,
-  { execPath = process.execPath, flags = [], timeoutMs }: WorkerOptions = {},
+  { flags = [], timeoutMs }: WorkerOptions = {},
 ): Worker<Request, Response> {
   const child = fork(fileURLToPath(file), [], {
-    execPath,
     execArgv: [...flags],
     serialization: 'advanced',
     stdio: ['ignore', 2, 2, 'ipc'],

@@ -9,7 +9,7 @@ describe('presentComparison', () => {
   const reads = { bulk_kafka: { read_MB_per_s: 600.4 }, bulk_highwater: { read_MB_per_s: 300.2 } };
 
   test('omits unmeasured rows and marks unmeasured systems', () => {
-    expect(present(reads).table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '–', '600', '–']]);
+    expect(present(reads).table?.slice(1)).toEqual([['Read (MB/s)', '300', '–', '600', '–']]);
   });
 
   test('lists higher rates and lower costs as wins for Kafka', () => {
@@ -28,14 +28,5 @@ describe('presentComparison', () => {
     const lost = { zstd_highwater: { per_s: 2 }, zstd_kafka: { per_s: 3 } };
     const { highlights } = present({ ...won, ...lost });
     expect(highlights?.slice(1).map(([title]) => title)).toEqual(['Write with zstd (records/s)']);
-  });
-
-  test('lists a row that Kafka wins only against the older version of Node', () => {
-    const { summary } = present({
-      lz4_highwater: { per_s: 3 },
-      lz4_kafka: { per_s: 2 },
-      lz4_this_node: { per_s: 1 },
-    });
-    expect(summary).toContain(': *Write with lz4* (only on Node 20).');
   });
 });
