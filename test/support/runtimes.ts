@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { toolsPath } from './conda.ts';
 
 /** The guide to Bun and Deno names these versions. */
-export const runtimeVersions = { bun: '1.5.0', deno: '2.9.10' } as const;
+export const runtimeVersions = { bun: '1.5.0', deno: '2.9.11' } as const;
 
 /** The path of a runtime's program, or undefined if it is not installed. */
 export function runtimeProgram(name: keyof typeof runtimeVersions): string | undefined {

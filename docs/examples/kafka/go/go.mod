@@ -4,7 +4,7 @@ go 1.27.0
 
 require (
 	github.com/twmb/franz-go v1.22.6
-	github.com/twmb/franz-go/pkg/kadm v1.20.1
+	github.com/twmb/franz-go/pkg/kadm v1.20.2
 )
 
 require (
