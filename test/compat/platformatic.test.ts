@@ -1,4 +1,4 @@
-/** Runs @platformatic/kafka in a process of its own, because it needs a newer Node than we do. */
+/** Runs @platformatic/kafka in a process of its own, from the folder in which it is installed. */
 import { spawn } from 'node:child_process';
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -16,9 +16,7 @@ async function startMirror(brokers: readonly string[]): Promise<void> {
   const folder = await installNpm(join(sources, 'package.json'));
   const program = join(folder, 'mirror.mjs');
   await copyFile(join(sources, 'mirror.mjs'), program);
-  const child = spawn(join(folder, 'node_modules/.bin/node'), [program, ...brokers], {
-    stdio: 'inherit',
-  });
+  const child = spawn(process.execPath, [program, ...brokers], { stdio: 'inherit' });
   onTestFinished(() => void child.kill('SIGKILL'));
 }
 
