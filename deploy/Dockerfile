@@ -1,6 +1,6 @@
 # Image of one node. Build from the repository root: docker build -f deploy/Dockerfile -t highwater .
 # Another base needs Node, npm, glibc and a user called node with ID 1000.
-ARG BASE_IMAGE=node:26-bookworm-slim
+ARG BASE_IMAGE=node:26-trixie-slim
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /src

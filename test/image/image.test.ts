@@ -30,7 +30,7 @@ async function buildah(...args: string[]): Promise<string> {
 
 function findMissing(): string | undefined {
   if (!baseImage)
-    return 'set BASE_IMAGE to docker.io/library/node:26-bookworm-slim, or to an image from test/image/make-base.sh';
+    return 'set BASE_IMAGE to docker.io/library/node:26-trixie-slim, or to an image from test/image/make-base.sh';
   if (spawnSync('buildah', ['--version']).status !== 0) return 'install buildah';
   return process.getuid?.() === 0 ? undefined : 'run as root';
 }

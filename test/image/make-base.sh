@@ -1,6 +1,7 @@
 #!/bin/sh
 # Makes a stand-in for the official Node image, for machines that cannot reach a container registry:
-# a minimal Debian with this machine's Node, npm and CA certificates, and a user called node.
+# a minimal Debian of the Dockerfile's release, with this machine's Node, npm and CA certificates, and a
+# user called node.
 #
 # Usage, as root on Debian: test/image/make-base.sh [IMAGE]
 set -eu
@@ -16,8 +17,8 @@ container=$(buildah from scratch)
 trap 'buildah rm "$container" >/dev/null' EXIT
 root=$(buildah mount "$container")
 
-# Use this machine's release, so that its Node finds the libraries that it was built for.
-debootstrap --variant=minbase --include=libatomic1 "$(. /etc/os-release && echo "$VERSION_CODENAME")" "$root"
+release=$(sed -n 's/^ARG BASE_IMAGE=.*-\(.*\)-slim$/\1/p' "$(dirname "$0")/../../deploy/Dockerfile")
+debootstrap --variant=minbase --include=libatomic1 "$release" "$root"
 rm -rf "${root:?}"/var/cache/apt "$root"/var/lib/apt/lists "$root"/usr/share/doc "$root"/usr/share/locale
 chroot "$root" useradd --uid 1000 --create-home node
 
