@@ -22,7 +22,7 @@ const conda = (name: string): string =>
 const earlierBuild = (name: keyof typeof earlierCommits): string =>
   `(cd "$TEST_TOOLS/${name}" && test -d dist && git rev-parse HEAD | grep ^${earlierCommits[name]}) || npm run -s tools -- ${name}`;
 const grpcurl =
-  'command -v grpcurl || GOBIN="$TEST_TOOLS/bin" go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.3';
+  'command -v grpcurl || GOBIN="$TEST_TOOLS/bin" go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4';
 const localBase = 'localhost/highwater-base';
 const baseImage = `test -n "$BASE_IMAGE" || STORAGE_DRIVER=vfs buildah inspect ${localBase} >/dev/null || test/image/make-base.sh`;
 
