@@ -1,5 +1,5 @@
 /** The suites of the release and nightly checks. An interrupted run repeats its current step. */
-import { earlierCommits } from '../support/builds.ts';
+import { previousCommit } from '../support/builds.ts';
 import { projectFiles } from '../support/repository.ts';
 
 export interface Step {
@@ -19,8 +19,7 @@ const apt = (packages: string): string =>
   `dpkg -s ${packages} >/dev/null 2>&1 || (apt-get update -q && apt-get install -q -y --no-install-recommends ${packages})`;
 const conda = (name: string): string =>
   `test -d "$TEST_TOOLS/${name}/bin" || npm run -s tools -- ${name}`;
-const earlierBuild = (name: keyof typeof earlierCommits): string =>
-  `(cd "$TEST_TOOLS/${name}" && test -d dist && git rev-parse HEAD | grep ^${earlierCommits[name]}) || npm run -s tools -- ${name}`;
+const previousVersion = `(cd "$TEST_TOOLS/previous-version" && test -d dist && git rev-parse HEAD | grep ^${previousCommit}) || npm run -s tools -- previous-version`;
 const grpcurl =
   'command -v grpcurl || GOBIN="$TEST_TOOLS/bin" go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4';
 const localBase = 'localhost/highwater-base';
@@ -59,7 +58,7 @@ export function releaseSuites(): Suite[] {
     },
     {
       name: 'upgrade',
-      installs: [earlierBuild('previous-version')],
+      installs: [previousVersion],
       steps: testFiles('upgrade'),
     },
     { name: 'compat', installs: [conda('s3')], steps: testFiles('compat') },
@@ -91,9 +90,9 @@ export function releaseSuites(): Suite[] {
     { name: 'scale', steps: scaleCases.map((name) => script('test:scale', name)) },
     {
       name: 'floors',
-      installs: [earlierBuild('floors-baseline')],
+      installs: [previousVersion],
       steps: ['replicate', 'produce', 'consume', 'failover', 'partitions'].map((bench) =>
-        script('floors', bench, 'BENCH_BASELINE="$TEST_TOOLS/floors-baseline" '),
+        script('floors', bench, 'BENCH_BASELINE="$TEST_TOOLS/previous-version" '),
       ),
     },
   ];

@@ -1,4 +1,5 @@
-/** This build of Highwater, and the earlier ones that tests run beside it. `npm run tools` builds those. */
+/** This build of Highwater, and the previous version, which `npm run tools` builds. */
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -7,13 +8,11 @@ import { builtCommand } from './built-command.ts';
 import { toolsPath } from './conda.ts';
 import { root } from './repository.ts';
 
-/** By the name of the directory that each is built in. */
-export const earlierCommits = {
-  /** 0.1.0, from which a cluster must be able to upgrade. */
-  'previous-version': 'f197f852',
-  /** For `npm run floors`. It must have the same benchmarks as this commit. */
-  'floors-baseline': '552b01be',
-} as const;
+/**
+ * Version 0.2.0, from which a cluster must be able to upgrade. It is also the baseline of
+ * `npm run floors`, so it must have the same benchmarks as this commit.
+ */
+export const previousCommit = '1886f2dd';
 
 export interface Build {
   /** The checkout, with its sources. */
@@ -32,11 +31,13 @@ export const thisBuild: Build = {
   library: { connect, HighwaterError },
 };
 
-/** Undefined if it has not been built. */
+/** Undefined if it has not been built, or if the build is of another commit. */
 export function previousVersion(): Build | undefined {
   const checkout = join(toolsPath, 'previous-version');
-  const command = join(checkout, 'dist/broker/cli/highwater.cjs');
+  const command = join(checkout, 'dist/broker/tools/cli/highwater.cjs');
   if (!existsSync(command)) return undefined;
+  const head = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: checkout, encoding: 'utf8' });
+  if (!head.stdout.startsWith(previousCommit)) return undefined;
   const library = createRequire(command)(join(checkout, 'dist/commonjs/client.cjs')) as unknown;
   return { root: checkout, command, library: library as Build['library'] };
 }

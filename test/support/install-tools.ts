@@ -2,15 +2,14 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { earlierCommits } from './builds.ts';
+import { previousCommit } from './builds.ts';
 import { condaEnvironments, toolsPath } from './conda.ts';
 import { root } from './repository.ts';
 import { runtimeVersions } from './runtimes.ts';
 
 const known = new Map<string, readonly string[]>(Object.entries(condaEnvironments));
 const runtimes = new Map(Object.entries(runtimeVersions));
-const commits = new Map<string, string>(Object.entries(earlierCommits));
-const names = [...known.keys(), ...runtimes.keys(), ...commits.keys()];
+const names = [...known.keys(), ...runtimes.keys(), 'previous-version'];
 const requested = process.argv.slice(2);
 
 function fail(message: string): never {
@@ -66,9 +65,9 @@ function buildCommit(prefix: string, commit: string): void {
 
 for (const name of requested.length > 0 ? requested : names) {
   const prefix = join(toolsPath, name);
-  const [version, commit] = [runtimes.get(name), commits.get(name)];
+  const version = runtimes.get(name);
   if (version !== undefined) installFromNpm(prefix, name, version);
-  else if (commit !== undefined) buildCommit(prefix, commit);
+  else if (name === 'previous-version') buildCommit(prefix, previousCommit);
   else
     installFromConda(
       prefix,

@@ -45,17 +45,11 @@ export async function takeBackup(
 }
 
 /** Restores into a new cluster of this version, and compares that with the cluster that made the backup. */
-export async function expectRestorable(
-  backup: Backup,
-  original: Client,
-  missing: readonly string[] = [],
-): Promise<void> {
+export async function expectRestorable(backup: Backup, original: Client): Promise<void> {
   const cluster = await startMixedCluster([thisBuild, thisBuild, thisBuild], workloadSettings);
   try {
     await startCommand(thisBuild, cluster, `storage verify --from ${backup.url}`).succeeded();
-    const restore = startCommand(thisBuild, cluster, `cluster restore --from ${backup.url}`);
-    expect(await restore.exited, restore.output).toBe(missing.length === 0 ? 0 : 6);
-    expect(restore.output.match(/(?<=^Missing: )[^,\n]+/gm) ?? []).toEqual(missing);
+    await startCommand(thisBuild, cluster, `cluster restore --from ${backup.url}`).succeeded();
     await using client = await connect({ brokers: cluster.brokers, ...operator });
     expect(await describeAccess(client)).toEqual(backup.access);
     const progress = await describeProgress(client);

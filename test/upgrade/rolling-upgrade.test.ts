@@ -58,8 +58,7 @@ it('rolls forward, back and forward again under load and crashes, finalizes, and
   expect(await describeSettings(client)).toEqual(settings);
 
   for (const summary of await run.stopLoad(client)) log(summary);
-  // Version 0.1.0 did not back up the positions of schedules, and the restore has to say so.
-  await expectRestorable(oldBackup, client, ['the records of highwater.schedules/0']);
+  await expectRestorable(oldBackup, client);
   await expectRestorable(newBackup, client);
   await run.audit(client);
   expect(summarizeViolations(run.violations)).toEqual([]);
