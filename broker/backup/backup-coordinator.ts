@@ -14,7 +14,6 @@ import type {
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { NodeId, TopicId } from '../../proto/model/ids.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
@@ -283,9 +282,8 @@ export class BackupCoordinator {
    */
   #patienceAfter({ entry, root }: Point, partialPoints: number): Patience | undefined {
     const { metadata, ownership, intervalMs } = this.#options;
-    const { image } = metadata;
-    if (!hasLevel2(image.featureLevel) || entry.clusterId !== ownership.clusterId) return undefined;
-    if (spansQuorumRecovery(root, image)) return undefined;
+    if (entry.clusterId !== ownership.clusterId) return undefined;
+    if (spansQuorumRecovery(root, metadata.image)) return undefined;
     const firstMs = Math.max(intervalMs, minWaitMs);
     return {
       waitMs: Math.min(firstMs * 2 ** partialPoints, Math.max(firstMs, maxWaitMs)),

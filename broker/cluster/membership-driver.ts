@@ -8,6 +8,7 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
+import { isRetiredLevel, retiredLevelError } from '../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision, Term } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
@@ -47,6 +48,8 @@ export interface MembershipOptions {
     readonly flushLatency: { readonly currentMs: number | undefined };
   };
   readonly listener: MembershipListener;
+  /** Called with an error after which the node must stop. */
+  onFailure(error: unknown): void;
 }
 
 export interface MembershipListener {
@@ -283,6 +286,10 @@ export class MembershipDriver {
     register().catch((caught: unknown) => {
       const error = HighwaterError.from(caught);
       const { code, message } = error;
+      // Only the active controller's answer tells the level. This broker's own image may be behind.
+      const level = Number(error.details['featureLevel']);
+      if (isRetiredLevel(level))
+        return this.#options.onFailure(retiredLevelError('the cluster', level));
       // Registration is retried continuously, so warn only when the reason changes.
       const isNewReason = !isTransient(error) && this.#rejection?.code !== code;
       if (isTransient(error)) listener.onActiveNotFound();

@@ -34,7 +34,11 @@ import { RepairMonitor } from '../../controller/state/repair-monitor.ts';
 import type { Formation } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import {
+  featureLevels,
+  isRetiredLevel,
+  retiredLevelError,
+} from '../../proto/model/feature-levels.ts';
 import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
@@ -126,7 +130,7 @@ export class ControllerRole {
       probe: ({ nodeId, peerHost: host, peerPort: port, incarnationId }) =>
         probeBroker(endpoint, { nodeId, host, port }, incarnationId),
     });
-    whenActive(quorum, () => monitor.onActive());
+    whenActive(quorum, () => this.#onActive(options));
     this.quorum = quorum;
     this.#monitor = monitor;
     this.#state = state;
@@ -156,6 +160,17 @@ export class ControllerRole {
       stateMachine: state,
     });
     this.#watchCatchUp(quorum);
+  }
+
+  /**
+   * Only an active controller knows that its image is the latest (rule B4.24). A standby at a retired
+   * level may just be behind, and its exit could leave the others without a majority.
+   */
+  #onActive(options: ControllerRoleOptions): void {
+    const { featureLevel } = this.image;
+    if (!isRetiredLevel(featureLevel)) return this.#monitor.onActive();
+    this.close();
+    options.onFailure(retiredLevelError('the cluster', featureLevel));
   }
 
   #watchCatchUp(quorum: Quorum): void {

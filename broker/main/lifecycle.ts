@@ -3,7 +3,7 @@ import { noCluster } from '../../proto/link/hello.ts';
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { featureLevels, hasLevel2 } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
 import {
   type ClusterId,
@@ -186,7 +186,7 @@ class NodeLifecycle {
     const listeners = await this.#openNamedListeners();
     // A node without a broker still serves the web console, whose sessions must end on revocation.
     if (this.#broker === undefined) this.#controller?.watchImage(() => access.onMetadataChanged());
-    this.#convertAtLevel2(directory, this.#stores);
+    this.#addChecksums(directory, this.#stores);
     const peerPort = await endpoint.listen(peerListen.host, peerListen.port);
     const peers = config.advertisedPeerListen ?? { host: peerListen.host, port: peerPort };
 
@@ -264,10 +264,12 @@ class NodeLifecycle {
     ...(this.#broker?.limitUsage() ?? []),
   ];
 
-  #convertAtLevel2(directory: DataDirectory, { meta }: Stores): void {
+  /** Waits for a supported level, so that a node that refuses its cluster leaves its store unconverted. */
+  #addChecksums(directory: DataDirectory, { meta }: Stores): void {
     const onImage = (): void => {
       const { featureLevel } = (this.#broker ?? this.#controller)?.image ?? emptyImage;
-      if (meta.hasChecksums || !hasLevel2(featureLevel) || this.#converting !== undefined) return;
+      if (meta.hasChecksums || this.#converting !== undefined) return;
+      if (featureLevel < featureLevels.minFeatureLevel) return;
       this.#converting = addChecksums(directory, meta).then(() => {
         this.#converting = undefined;
       }, this.#fail);

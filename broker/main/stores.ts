@@ -1,5 +1,7 @@
 /** Opens a node's storage: the durable meta store, the rebuildable index store and the logs. */
+import { storedFeatureLevel } from '../../controller/state/quorum-recovery.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
+import { isRetiredLevel, retiredLevelError } from '../../proto/model/feature-levels.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
@@ -41,10 +43,13 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   // A crash leaves the space reservation behind. On a full disk, recovery needs that space.
   await directory.releaseShutdownSpace();
   const meta = await openMetaStore(keyValue, directory.path, logger);
-  await checkNotOlder(directory, meta).catch(async (caught: unknown) => {
+  try {
+    await checkNotOlder(directory, meta);
+    if (config.roles.includes('controller')) await checkStoredLevel(directory, meta);
+  } catch (caught) {
     await meta.close();
     throw caught;
-  });
+  }
   if (directory.cleanShutdown === undefined) await keyValue.wipe(`${directory.path}/index`);
   const index = await openIndexStore(keyValue, `${directory.path}/index`);
   // Do this after opening the stores, so that failing to open one keeps the clean shutdown marker.
@@ -84,7 +89,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
 }
 
 /**
- * Converts the directory to the format of feature level 2. The format number rises first, so that no
+ * Gives checksums to a store that is new or in format 2. The format number rises first, so that no
  * version that would change rows without their checksums can open the store. If the disk is full or
  * the node crashes, the next call continues.
  */
@@ -99,6 +104,19 @@ export async function addChecksums(
     throw caught;
   }
   await meta.saveChecksums();
+}
+
+/**
+ * Refuses a controller whose own metadata is at a retired level, before anything is written and
+ * without needing a quorum. A directory in the newest format is exempt: it has seen a supported level
+ * or is new, so its log may only be damaged or incomplete. The level is checked again when a
+ * controller becomes active, and when a broker registers.
+ */
+async function checkStoredLevel(directory: DataDirectory, meta: ChecksummedStore): Promise<void> {
+  if (meta.hasChecksums) return;
+  const level = storedFeatureLevel(meta);
+  if (isRetiredLevel(level) && !(await directory.hasNewestFormat()))
+    throw retiredLevelError(`the metadata in ${directory.path}`, level);
 }
 
 /** Refuses an emptied or older store. Recovery would otherwise cut the logs back to match it. */

@@ -25,8 +25,6 @@ export interface LogMaintenanceOptions {
     replicas(): Iterable<PartitionDriver>;
     find(topicId: TopicId, partition: PartitionNumber): PartitionDriver | undefined;
   };
-  /** Whether damaged batches are repaired in place, which any replica may be able to supply. */
-  repairsBatches(): boolean;
   /** Called after a scrub has found corruption. `isKnown` is set if a repair of it has already failed. */
   onDamage(driver: PartitionDriver, damage: FoundDamage, isKnown: boolean): void;
   /** Called when a failed replica can accept writes again, or is needed for an election. */
@@ -88,9 +86,7 @@ export class LogMaintenance {
   /** Readers of a corrupt file are stuck, and the regular scrub might reach it only days later. */
   readonly #urgentScrub: Task = {
     isDue: (driver) =>
-      driver.log.corruptFiles.hasQueued &&
-      (!driver.isStopped || hasFailedLog(driver)) &&
-      (this.#options.repairsBatches() || hasRepairSource(driver)),
+      driver.log.corruptFiles.hasQueued && (!driver.isStopped || hasFailedLog(driver)),
     run: (driver) => this.#scrubCorruptFile(driver),
   };
   /** Replicas that get a retention run ahead of the regular pass. */
@@ -325,8 +321,6 @@ export class LogMaintenance {
         logs.get(driver)?.damagedRanges.some(({ from }) => from === damage.at) ?? false;
       if (!isKnown) this.counts.damagesFound++;
       this.#options.onDamage(driver, damage, isKnown);
-      // Damage that cannot be repaired must not hide damage that can.
-      return this.#options.repairsBatches();
     });
     this.counts.scrubbedBytes += report?.bytes ?? 0;
     return report?.damage !== undefined;

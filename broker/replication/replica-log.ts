@@ -142,9 +142,8 @@ export class ReplicaLog implements LogListener {
     const log = this.#log;
     if (log.logEndOffset === log.logStartOffset) log.origin = { kind: 'copied', leaderEpoch };
     if (log.origin?.leaderEpoch === leaderEpoch) return log.origin.kind === 'copied';
-    const isOutdated = hidesTombstone && log.repairsBatches;
-    log.origin = isOutdated ? { kind: 'outdated', leaderEpoch } : undefined;
-    return !isOutdated;
+    log.origin = hidesTombstone ? { kind: 'outdated', leaderEpoch } : undefined;
+    return !hidesTombstone;
   }
 
   /** The leader epoch history. */

@@ -20,7 +20,6 @@ import {
 } from '../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import { runToEnd, type Steps } from '../../proto/model/steps.ts';
@@ -41,12 +40,7 @@ import { PartitionDriver, type ReplicaHost } from './partition-driver.ts';
 import { brokersDiffer, partitionMetadata, topicLogConfig } from './partition-metadata.ts';
 import { BatchRepairs, type BatchRepairsOptions } from './repair/batch-repairs.ts';
 import { isOutdated } from './repair/repair-attempt.ts';
-import {
-  RepairTracker,
-  type RepairVerdict,
-  ReplicaRepair,
-  repairTarget,
-} from './replica-repair.ts';
+import { RepairTracker, type RepairVerdict, ReplicaRepair } from './replica-repair.ts';
 
 export interface ReplicaManagerOptions
   extends ReplicaHost,
@@ -118,7 +112,6 @@ export class ReplicaManager {
       logger: options.logger,
       topicName: (topicId) => this.#image?.topics.get(topicId)?.name,
       hosted: this,
-      repairsBatches: () => this.#repairsBatches,
       onDamage: (...found) => this.#enqueue(() => this.#onCorruption(...found)),
       onRecoverable: (driver) => this.#enqueue(() => this.#reopen(driver)),
     });
@@ -251,7 +244,6 @@ export class ReplicaManager {
     const usesTier = topic.settings.isTiered || driver.log.remote !== undefined;
     if (usesTier && this.#drivers.get(logName(driver)) === driver)
       this.#options.tiers?.update(driver, topic);
-    this.#repair.onMetadata(driver, { topic, partition });
     if (this.#repairTracker.isCatchingUp(driver)) return this.#repairTracker.watch(driver);
     if (!this.#repair.finishIfRestored(driver, partition) || !driver.log.isDamaged) return;
     // The marker is cleared in memory at once, so the next image does not trigger another repair.
@@ -262,11 +254,7 @@ export class ReplicaManager {
   #repairVerdict(driver: PartitionDriver, hosted: HostedPartition): RepairVerdict {
     if (!hosted.topic.settings.compacts && !driver.log.isDamaged) return 'open';
     const log = this.#options.logs.get(driver);
-    return log === undefined ? 'open' : this.#repair.decide(repairTarget(log, hosted));
-  }
-
-  get #repairsBatches(): boolean {
-    return this.#image !== undefined && hasLevel2(this.#image.featureLevel);
+    return log === undefined ? 'open' : this.#repair.decide(log, hosted.partition);
   }
 
   #close(driver: PartitionDriver, kind: 'log-failed' | 'stop' = 'log-failed'): void {
@@ -276,26 +264,21 @@ export class ReplicaManager {
     this.#drivers.delete(logName(driver));
   }
 
-  /** Starts a repair. Without a replica to copy from, keeps serving the intact records instead. */
+  /** Starts a repair. The intact records are still served. */
   async #onCorruption(
     driver: PartitionDriver,
     damage: FoundDamage,
     isKnown: boolean,
   ): Promise<void> {
     const { topicId, partition } = driver;
-    const mayRepair = this.#repairsBatches || hasRepairSource(driver);
     if (!isKnown)
       this.#options.logger.error(
         'log-damaged',
-        mayRepair
-          ? 'Found corruption in a log; looking for an intact copy of the affected records.'
-          : 'Found corruption in a log, and no other replica is in sync to repair it from. The intact records are still served.',
+        'Found corruption in a log; looking for an intact copy of the affected records.',
         { topic: this.#image?.topics.get(topicId)?.name, topicId, partition, ...damage },
       );
-    if (!mayRepair) return driver.log.corruptFiles.requeue(damage.path);
     const log = this.#assignment(driver) && this.#options.logs.get(driver);
     if (log === undefined || this.find(topicId, partition) !== driver) return;
-    if (!this.#repairsBatches) return this.#markDamaged(log, damage.at, false);
     // Go by the file's name. Misplaced batches can lead a scan to offsets of another segment.
     const base = parseSegmentFileName(damage.path.slice(log.folder.length + 1)) ?? damage.at;
     this.batchRepairs.request(log, offset(Math.min(base, damage.at)), offset(base + 1));
@@ -451,8 +434,7 @@ export class ReplicaManager {
       const log = assignment && logs.get(key);
       if (log === undefined || assignment === undefined || this.#former.isChanging(key)) continue;
       if (this.find(key.topicId, key.partition) !== undefined) continue;
-      const replica = repairTarget(log, assignment);
-      const verdict = this.#repair.decide(replica);
+      const verdict = this.#repair.decide(log, assignment.partition);
       if ((log.awaitsBatches || isOutdated(log, assignment.partition)) && verdict !== 'truncate') {
         log.configure(topicLogConfig(assignment.topic));
         this.batchRepairs.retrySoon(log);
@@ -461,7 +443,7 @@ export class ReplicaManager {
       if (verdict === 'wait') continue;
       if (verdict === 'truncate') {
         this.#repairTracker.beforeTruncation(log);
-        await this.#repair.truncate(replica);
+        await this.#repair.truncate(log, assignment.partition);
         this.batchRepairs.retrySoon(log);
       }
       const latest = verdict === 'truncate' ? this.#assignment(key) : assignment;
@@ -480,7 +462,7 @@ export class ReplicaManager {
 
   #createDriver(log: PartitionLog, { topic, partition }: HostedPartition): void {
     log.configure(topicLogConfig(topic));
-    this.#repair.onOpened(repairTarget(log, { topic, partition }));
+    this.#repair.onOpened(log);
     const inherited = this.#former.takeInherited(log.key);
     const driver = new PartitionDriver(this.#options, log, partition, inherited, this.#onUnhealthy);
     this.#drivers.set(logName(log.key), driver);

@@ -33,9 +33,9 @@ import { damagedFile } from './damaged-file.ts';
 import { syncAncestors } from './flush/directory-sync.ts';
 import { unsupportedFormat } from './unsupported-format.ts';
 
-/** The version of the on-disk layout, which docs/reference/storage-format.md describes. */
+/** The oldest readable version of the on-disk layout, which docs/reference/storage-format.md describes. */
 export const directoryFormat = 2;
-/** The version from feature level 2 on, in which the rows of `meta` have checksums. */
+/** The version of a new directory, in which the rows of `meta` have checksums. */
 export const newestDirectoryFormat = 3;
 
 /** Enough for the final commits, which reuse each other's pages in the `meta` store. */
@@ -176,8 +176,13 @@ export class DataDirectory {
         `data directory ${this.path} is already formatted`,
       );
     }
-    await this.#writeIdentity({ format: directoryFormat, ...identity });
+    await this.#writeIdentity({ format: newestDirectoryFormat, ...identity });
     this.#identity = identity;
+  }
+
+  async hasNewestFormat(): Promise<boolean> {
+    const content = await readCheckedFile(this.fs, `${this.path}/identity`);
+    return content?.['format'] === newestDirectoryFormat;
   }
 
   /** Durably raises the format number, after which version 0.1.0 refuses to open the directory. */

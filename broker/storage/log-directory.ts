@@ -237,7 +237,7 @@ export class LogDirectory {
     key: TopicIdPartition,
     throttle: TokenBucket,
     path?: string,
-    onDamage?: (damage: FoundDamage) => boolean,
+    onDamage?: (damage: FoundDamage) => void,
   ): Promise<ScrubReport | undefined> {
     const log = this.#find(key);
     if (log === undefined) return undefined;

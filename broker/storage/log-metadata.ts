@@ -24,7 +24,7 @@ export interface LogPosition {
 export interface LogDamage {
   readonly at: Offset;
   readonly logEndBefore: Offset;
-  /** The log still has its end, and is whole once its batches are repaired. From feature level 2. */
+  /** The log still has its end, and is whole once its batches are repaired. */
   readonly isRepairable?: true;
 }
 

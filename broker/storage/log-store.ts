@@ -265,7 +265,6 @@ export class LogStore {
    * is an old copy, whose batches are valid but may hold values whose tombstones are gone (rule B5.14).
    */
   markOldCopies(key: TopicIdPartition, files: SegmentFile[]): SegmentFile[] {
-    if (files.length === 0 || !this.repairsBatches()) return files;
     return files.map((file) => {
       const row = encodeLogKeyAt(key, file.baseOffset);
       const bytes = decodeNumber(
@@ -367,14 +366,6 @@ export class LogStore {
 
   storageStamp(): Buffer | undefined {
     return this.#nodeValue('stamp');
-  }
-
-  /**
-   * Whether damaged batches are repaired in place, as they are from feature level 2. Recovery runs
-   * before the level is known, but the store gets its checksums at the same one.
-   */
-  repairsBatches(): boolean {
-    return 'hasChecksums' in this.#store && this.#store.hasChecksums === true;
   }
 
   journalFloor(): number {

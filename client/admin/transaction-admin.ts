@@ -123,10 +123,6 @@ export class TransactionAdmin {
   async #listPartition(index: number, options: ListTransactionsOptions) {
     const { unfinished: isUnfinishedOnly, contains, limit, ...requestOptions } = options;
     const request = { partition: partitionNumber(index), isUnfinishedOnly, contains, limit };
-    // A broker of version 0.1.0 ignores the filters.
-    const isWanted = ({ transactionalId, startedAtMs }: TransactionDescription): boolean =>
-      (!isUnfinishedOnly || startedAtMs !== undefined) &&
-      transactionalId.toLowerCase().includes(contains?.toLowerCase() ?? '');
     const found: TransactionSummary[] = [];
     for (let after = ''; ;) {
       const { transactions, hasMore, partitionCount } = await this.#context.calls.call(
@@ -134,7 +130,7 @@ export class TransactionAdmin {
         { ...request, after },
         requestOptions,
       );
-      found.push(...transactions.filter(isWanted).map(toSummary));
+      found.push(...transactions.map(toSummary));
       if (!hasMore || found.length >= (limit ?? Infinity)) return { found, partitionCount };
       after = transactions.at(-1)?.transactionalId ?? after;
     }

@@ -46,13 +46,6 @@ export async function prepareTopics(
 }
 
 async function createStateTopic(admin: Admin, name: string, signal: AbortSignal): Promise<void> {
-  const topic = { name, partitions: 1, config: stateConfig, ifNotExists: true };
-  const mark = name === defaultStateTopic ? {} : progressMark;
-  await admin
-    .createTopic({ ...topic, config: { ...stateConfig, ...mark } }, { signal })
-    .catch((caught: unknown) => {
-      // A controller of version 0.1.0 does not know the mark.
-      if (HighwaterError.from(caught).code !== 'INVALID_CONFIG') throw caught;
-      return admin.createTopic(topic, { signal });
-    });
+  const config = name === defaultStateTopic ? stateConfig : { ...stateConfig, ...progressMark };
+  await admin.createTopic({ name, partitions: 1, config, ifNotExists: true }, { signal });
 }

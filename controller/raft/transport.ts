@@ -11,7 +11,6 @@
  */
 
 import type { History } from '../../proto/metadata/history.ts';
-import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkCloseReason,
@@ -81,8 +80,6 @@ class LinkTransport implements QuorumTransport {
   readonly #guard: MessageGuard | undefined;
   readonly #outgoing = new Map<VoterId, OutgoingStream>();
   readonly #incoming = new Map<VoterId, LinkStream>();
-  /** The peers that understand a repair request. */
-  readonly #canRepair = new Set<VoterId>();
   #handlers: QuorumTransportHandlers | undefined;
   #isClosed = false;
 
@@ -117,7 +114,6 @@ class LinkTransport implements QuorumTransport {
   }
 
   send(message: Envelope): void {
-    if (message.body.kind === 'repair-request' && !this.#canRepair.has(message.to)) return;
     const outgoing = this.#outgoing.get(message.to);
     const incoming = this.#incoming.get(message.to);
     const history = this.#guard?.historyFor(message.to);
@@ -151,8 +147,7 @@ class LinkTransport implements QuorumTransport {
     const isCurrent = () => this.#outgoing.get(voter.id) === outgoing && !this.#isClosed;
     const stream = this.#endpoint.open({ nodeId, host, port }, 'raft', {
       ...this.#frameReader(() => stream, voter.id),
-      onOpen: (peer) => {
-        this.#onConnected(peer);
+      onOpen: () => {
         outgoing.openedMs = this.#clock.now();
         if (outgoing.waiting > maxBufferedMessages) this.#handlers?.onPeerLost(voter.id);
       },
@@ -184,7 +179,7 @@ class LinkTransport implements QuorumTransport {
   }
 
   #onAccepted(stream: LinkStream, peer: PeerIdentity): LinkStreamHandlers {
-    const id = this.#onConnected(peer);
+    const id = voterId(peer.nodeId, peer.storageId);
     this.#incoming.set(id, stream);
     const { onFrame } = this.#frameReader(() => stream, id);
     return {
@@ -197,14 +192,6 @@ class LinkTransport implements QuorumTransport {
         if (this.#incoming.get(id) === stream) this.#incoming.delete(id);
       },
     };
-  }
-
-  /** The peer's version counts instead of the cluster's level, which a damaged member may have lost. */
-  #onConnected({ nodeId, storageId, maxFeatureLevel }: PeerIdentity): VoterId {
-    const id = voterId(nodeId, storageId);
-    if (hasLevel2(maxFeatureLevel)) this.#canRepair.add(id);
-    else this.#canRepair.delete(id);
-    return id;
   }
 
   /** Decodes frames, and closes the stream if one is malformed or claims a different sender. */

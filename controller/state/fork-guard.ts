@@ -15,7 +15,7 @@ import type { ReportForkRequest } from '../../proto/generated/highwater/peer/v1/
 import { PeerClient, type PeerClientOptions } from '../../proto/link/calls.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
 import { type History, haveForked, spansSince, storedBy } from '../../proto/metadata/history.ts';
-import { hasLevel2 } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { logIndex, revision } from '../../proto/model/offset.ts';
 import { encodeStored } from '../../proto/model/stored.ts';
@@ -121,7 +121,9 @@ export class ForkGuard implements MessageGuard {
 
   /** Handles a leader whose log contradicts what this controller knows to be committed. */
   onConflict(leader: VoterId): void {
-    if (this.#fork === undefined && hasLevel2(this.#options.stateMachine.image.featureLevel))
+    // An image that is empty, or is still replaying the changes of version 0.1.0, has no history.
+    const { featureLevel } = this.#options.stateMachine.image;
+    if (this.#fork === undefined && featureLevel >= featureLevels.minFeatureLevel)
       this.#haltFor(nodeIdOf(leader), this.#latest.get(leader));
   }
 

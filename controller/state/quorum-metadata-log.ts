@@ -2,7 +2,6 @@
 
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { encodeChange, record } from '../../proto/metadata/records.ts';
-import { hasLevel2 } from '../../proto/model/feature-levels.ts';
 import { revision } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
@@ -38,11 +37,10 @@ export function quorumMetadataLog(
 /** Starts a change with the record that ties it to the history on which it was decided. */
 function withDigest(
   change: Uint8Array,
-  { featureLevel, history }: MetadataImage,
+  { history }: MetadataImage,
   { term, leader, voters, progress }: QuorumStatus,
   processId: string,
 ): Uint8Array {
-  if (!hasLevel2(featureLevel)) return change;
   const link = record('historyExtended', {
     previousDigest: history.digest,
     digest: crc32c(change, history.digest),

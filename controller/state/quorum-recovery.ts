@@ -29,7 +29,7 @@ import {
 } from '../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { hasLevel2 } from '../../proto/model/feature-levels.ts';
+import { isRetiredLevel, retiredLevelError } from '../../proto/model/feature-levels.ts';
 import { producerId } from '../../proto/model/ids.ts';
 import {
   type LogIndex,
@@ -62,6 +62,11 @@ export interface ControllerStoreSummary {
 
 /** More producer IDs than the lost history can have allocated. */
 const producerIdJump = 1_000_000_000;
+
+/** The feature level at the end of a store's Raft log, or 0 if it has none. */
+export function storedFeatureLevel(store: KeyValueStore): number {
+  return loadQuorum(store).recovery.isEmpty ? 0 : inspectControllerStore(store).image.featureLevel;
+}
 
 /** Summarizes a controller's store without changing it. */
 export function inspectControllerStore(store: KeyValueStore): ControllerStoreSummary {
@@ -119,6 +124,9 @@ async function restartLog(
       'CORRUPT_LOG',
       "this controller's metadata is unreadable, so recovering from it would lose all topics; choose another surviving controller",
     );
+  const { featureLevel } = summary.image;
+  if (isRetiredLevel(featureLevel))
+    throw retiredLevelError("this controller's metadata", featureLevel);
   const newTerm = term(Math.max(summary.term, summary.lastTerm) + recoveryEpochJump);
   const index = logIndex(summary.lastIndex + recoveryRevisionJump);
   const data = Buffer.from(encodeChange(recoveredRecords(withNewHistory(summary, index), voters)));
@@ -139,7 +147,6 @@ async function restartLog(
 
 /** Recoveries from different histories get different IDs, so they too are recognized as a fork. */
 function withNewHistory({ image, fork }: ControllerStoreSummary, index: LogIndex): MetadataImage {
-  if (!hasLevel2(image.featureLevel)) return image;
   const span = {
     id: crc32c(Buffer.from(`${index}`), image.history.digest),
     isChoice: fork !== undefined,

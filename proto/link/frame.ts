@@ -109,7 +109,6 @@ export function readCredit(header: Buffer): readonly CreditGrant[] | undefined {
 export const heartbeatFrame: Buffer = encodeFrameHead(frameType.heartbeat, 0, new Uint8Array(0), 0);
 export const goodbyeFrame: Buffer = encodeFrameHead(frameType.goodbye, 0, new Uint8Array(0), 0);
 
-/** Version 0.1.0 ignores a heartbeat's header, so these times need no feature level. */
 interface HeartbeatTimes {
   /** The sender's monotonic clock. */
   readonly sentMs: number;

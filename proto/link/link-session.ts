@@ -42,7 +42,7 @@ export interface LinkSessionOptions {
   readonly dialled: PeerAddress | undefined;
   findAcceptor(kind: LinkStreamKind): LinkAcceptor | undefined;
   onUp(session: LinkSession, peer: PeerIdentity): void;
-  /** Called for the handshake, and then a few times a second unless the peer runs version 0.1.0. */
+  /** Called for the handshake, and then a few times a second. */
   onRoundTrip(peer: PeerIdentity, sampleMs: number): void;
   /** The dialled node responded but belongs to a different cluster. */
   onOtherCluster(peer: PeerIdentity): void;

@@ -95,7 +95,7 @@ export const brokerMethods = defineMethods('forward', {
   copyState: [51, backup.CopyShardRequest, backup.CopyShardResponse],
   storeLog: [52, backup.StoreLogRequest, backup.StoreLogResponse],
   requestPoint: [53, backup.RequestPointRequest, admin.CreateRecoveryPointResponse],
-  // From a replica with damaged batches to any other replica. Needs feature level 2.
+  // From a replica with damaged batches to any other replica.
   copyBatches: [60, repair.CopyBatchesRequest, repair.CopyBatchesResponse],
 });
 

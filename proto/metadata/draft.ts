@@ -3,7 +3,6 @@
  * never modified, so a draft can simply be dropped if the change turns out to be invalid.
  */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
-import { hasLevel2 } from '../model/feature-levels.ts';
 import type { NodeId, TopicId } from '../model/ids.ts';
 import type { Revision } from '../model/offset.ts';
 import type { Hosting, MetadataImage, TopicImage } from './image.ts';
@@ -41,8 +40,9 @@ export function putPartition(
   if (partitions === topic.partitions) return topic;
   const { topicId, name, isInternal, config, settings, tierEpoch } = topic;
   const fields = { topicId, name, isInternal, config, settings, partitions };
-  // Version 0.1.0 forgets the tier epoch here, and all nodes must agree on the topic's archive.
-  const keepsEpoch = tierEpoch !== undefined && hasLevel2(draft.featureLevel);
+  // A change that was made at level 1 forgets the tier epoch. Old logs still hold such changes, and
+  // all nodes must agree on the topic's archive.
+  const keepsEpoch = tierEpoch !== undefined && draft.featureLevel > 1;
   const next = keepsEpoch ? { ...fields, tierEpoch } : fields;
   putTopic(draft, next);
   return next;

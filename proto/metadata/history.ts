@@ -3,7 +3,7 @@
  * whether one is merely behind the other or the metadata has forked (rule B4.21). Raft cannot: a voter
  * that is restored from an old copy makes the quorum reuse terms and indexes.
  *
- * From feature level 2 on, each change starts with a running digest of all changes so far. Digests
+ * Each change starts with a running digest of all changes so far. Digests
  * compare only at equal revisions, so a history also lists its spans: the runs of changes that one
  * active controller made in one term. Like leader epochs in a partition, they compare at any revision.
  */

@@ -41,7 +41,7 @@ export interface MetadataImage {
   /** Undefined until the cluster is bootstrapped. */
   readonly clusterId: ClusterId | undefined;
   readonly featureLevel: number;
-  /** Empty below feature level 2. */
+  /** Empty until the first change with a digest. Those of version 0.1.0 have none. */
   readonly history: History;
   readonly voters: readonly Voter[];
   readonly brokers: PersistentMap<NodeId, BrokerImage>;

@@ -79,14 +79,6 @@ export const jobPageLimits = {
   maxFieldBytes: 64 * 1024,
 } as const;
 
-/** The refusal to list waiting jobs while a broker may still run version 0.1.0. */
-export function cannotListWaiting(): HighwaterError {
-  return new HighwaterError(
-    'UNSUPPORTED_VERSION',
-    'listing waiting jobs needs feature level 2; upgrade every node, and run "highwater cluster features finalize"',
-  );
-}
-
 /** Copies a job's key and value for a listing, so that it does not retain their batch. */
 export function listedContent(key: Buffer | null, value: Buffer | null) {
   const { maxFieldBytes } = jobPageLimits;

@@ -60,7 +60,7 @@ const definitions = {
     type: { kind: 'choice', values: ['read_committed', 'read_uncommitted'] },
     default: 'read_committed',
     description:
-      'With read_uncommitted, records of open and aborted transactions are delivered too. That needs feature level 2.',
+      'With read_uncommitted, records of open and aborted transactions are delivered too.',
   },
   'share.session.timeout.ms': {
     type: { kind: 'integer', min: 1_000, max: 600_000, unit: 'ms' },

@@ -17,7 +17,7 @@ export interface PeerIdentity {
   /** The inclusive range of feature levels that the peer supports. */
   readonly minFeatureLevel: number;
   readonly maxFeatureLevel: number;
-  /** The metadata revision that a controller had stored when it connected. From feature level 2 on. */
+  /** The metadata revision that a controller had stored when it connected. */
   readonly metadataRevision?: number | undefined;
 }
 

@@ -22,11 +22,9 @@ interface Captures {
   readonly schema: readonly string[];
 }
 
-const { minFeatureLevel, maxFeatureLevel } = featureLevels;
-export const supportedLevels = Array.from(
-  { length: maxFeatureLevel - minFeatureLevel + 1 },
-  (_, index) => minFeatureLevel + index,
-);
+const { maxFeatureLevel } = featureLevels;
+/** Includes the retired levels, whose rows and objects remain in a cluster that was finalized. */
+export const capturedLevels = Array.from({ length: maxFeatureLevel }, (_, index) => index + 1);
 
 /** The levels whose formats may no longer change, each with the digest of its files. */
 export const frozenLevels: ReadonlyMap<number, string> = new Map([

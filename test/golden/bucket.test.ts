@@ -5,9 +5,9 @@ import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../support/backup-commands.ts';
-import { loadCapture, supportedLevels, unpackFiles } from './archive.ts';
+import { capturedLevels, loadCapture, unpackFiles } from './archive.ts';
 
-it.each(supportedLevels)(
+it.each(capturedLevels)(
   'verifies and restores the bucket of level %i',
   { timeout: 60_000 },
   async (level) => {

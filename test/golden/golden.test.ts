@@ -6,7 +6,9 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readReplica } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { loadCapture, type PackedFiles, supportedLevels, unpackFiles } from './archive.ts';
+import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
+import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { capturedLevels, loadCapture, type PackedFiles, unpackFiles } from './archive.ts';
 import {
   createNode,
   manyPartitions,
@@ -18,9 +20,10 @@ import { expectCoordinatorState } from './coordinator-state.ts';
 import { expectQueueState } from './queue-state.ts';
 import { readCall } from './read-grpc.ts';
 import { readConversation } from './read-wire.ts';
+import { finalizeIfRetired } from './retired-level.ts';
 import { expectStoppedRows, expectStoppedState } from './stopped-node.ts';
 
-describe.each(supportedLevels)('golden data of feature level %i', (level) => {
+describe.each(capturedLevels)('golden data of feature level %i', (level) => {
   it('starts a node from the data directory with all acknowledged data intact', async () => {
     const { files, expected } = await loadCapture(level, 'node');
     await withRecoveredNode(files, async (client) => {
@@ -78,7 +81,7 @@ const requiredKinds = [
 ];
 
 /** The number of public gRPC methods at each level. */
-const methodCounts: Readonly<Record<number, number>> = { 1: 59, 2: 59 };
+const methodCounts: Readonly<Record<number, number>> = { 1: 59, 2: 59, 3: 59 };
 
 async function withRecoveredNode(
   files: PackedFiles,
@@ -91,6 +94,7 @@ async function withRecoveredNode(
   const node = await createNode(directory);
   try {
     await checkFiles?.(directory);
+    await finalizeIfRetired(lmdbKeyValueOpener({ clock: nodeClock }), directory);
     node.start();
     await node.ready();
     const client = await connect({ brokers: [node.grpc] });

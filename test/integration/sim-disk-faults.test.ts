@@ -109,68 +109,6 @@ describe('a log that loses its tail while the node runs', () => {
   );
 });
 
-describe('a follower that finds corruption while its ISR expansion is in flight', () => {
-  const records = 5;
-
-  /** Leaves the follower in the ISR, without the last record and cut off from the leader. */
-  async function setUp() {
-    // From level 2, the follower would keep its log and wait for the batch.
-    const running = await startCluster(['controller', 'broker', 'broker'], 3_000, {
-      initialFeatureLevel: 1,
-    });
-    const { world, cluster, client } = running;
-    const { time, network } = world;
-    const [controller, leader, follower] = cluster.nodes;
-    if (controller === undefined || leader === undefined || follower === undefined)
-      throw new Error('expected three nodes');
-    const config = { 'min.insync.replicas': '2', 'replica.lag.time.max.ms': '1000' } as const;
-    const topic = { name: 't', assignment: [[leader.id, follower.id]], config };
-    await time.complete(client.admin.createTopic(topic), 30_000);
-    const producer = client.producer({ acks: 'all' });
-    for (let sent = 0; sent < records; sent++)
-      await time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
-    const state = () => cluster.partitions()[0]?.state;
-    const replica = () => [...follower.replicas][0];
-    const path = `/data/logs/${replica()?.topicId}-0/00000000000000000000.log`;
-
-    network.cutBoth(leader.id, follower.id);
-    await time.runUntil(() => state()?.isr.length === 1, 30_000);
-    await time.advance(100);
-    controller.kill();
-    network.healAll();
-    await time.advance(5_000);
-    network.cutBoth(leader.id, follower.id);
-    flipBit(follower.disk, path, 8 * (follower.disk.file(path).size - 5));
-    await time.runUntil(() => replica()?.state.log.end === records - 1, 200_000);
-    controller.start();
-    await time.runUntil(() => replica()?.state.metadata?.isr.length === 2, 30_000);
-    return { time, network, leader, follower, state, replica };
-  }
-
-  it('is not elected while it may be missing records', async () => {
-    const { time, network, leader, state, replica } = await setUp();
-    leader.kill();
-    await time.advance(5_000);
-    expect(state()?.leader).toBeUndefined();
-
-    network.healAll();
-    leader.start();
-    await time.advance(10_000);
-    expect(replica()?.highWatermark).toBe(records);
-    expect(replica()?.log.isDamaged).toBe(false);
-  });
-
-  it('becomes electable once repaired, even without a new commit', async () => {
-    const { time, network, leader, follower, state, replica } = await setUp();
-    network.healAll();
-    await time.advance(10_000);
-    expect(replica()?.log.isDamaged).toBe(false);
-    leader.kill();
-    await time.advance(5_000);
-    expect(state()?.leader).toBe(follower.id);
-  });
-});
-
 describe('a leader that gets EACCES on its log files', () => {
   it.each([
     ['the beginning', 'earliest'],

@@ -8,9 +8,9 @@ describe('data loss estimates of cluster elect', () => {
   const partition = { topic: 't', partition: 0 };
 
   /** Brokers 2, 3 and 4 with two records each; the first leads. */
-  async function threeReplicas(config: Readonly<Record<string, string>>, initialFeatureLevel = 2) {
+  async function threeReplicas(config: Readonly<Record<string, string>>) {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
-    const { world, cluster, client } = await startCluster(roles, 2_000, { initialFeatureLevel });
+    const { world, cluster, client } = await startCluster(roles, 2_000);
     const { time, network } = world;
     const run = <Value>(promise: Promise<Value>) => time.complete(promise, 40_000);
     const [first, second, third] = cluster.brokers;
@@ -139,18 +139,12 @@ describe('data loss estimates of cluster elect', () => {
       });
   });
 
-  it.each([
-    ['ignore the former epoch of a compacted log that level 1 empties after a power loss', 1, 4],
-    ['count the records of a compacted log that level 2 keeps after a power loss', 2, 3],
-  ])('%s', async (_, level, winner) => {
-    const { time, first, second, third, write, storedAt, preview, runCli } = await threeReplicas(
-      {
-        'min.insync.replicas': '1',
-        'cleanup.policy': 'compact',
-        flush: 'os',
-      },
-      level,
-    );
+  it('count the records of a compacted log that is kept after a power loss', async () => {
+    const { time, first, second, third, write, storedAt, preview, runCli } = await threeReplicas({
+      'min.insync.replicas': '1',
+      'cleanup.policy': 'compact',
+      flush: 'os',
+    });
     await write(30, 'all', 500_000);
     third.kill();
     first.restart();
@@ -163,12 +157,12 @@ describe('data loss estimates of cluster elect', () => {
     first.loseDisk();
     third.start();
     await time.advance(4_000);
-    expect(storedAt(second.id) < 32).toBe(level === 1);
+    expect(storedAt(second.id)).toBeGreaterThanOrEqual(32);
     expect(await preview()).toMatchObject([
       { nodeId: 3, minRecordsLost: 32 - storedAt(second.id) },
       { nodeId: 4, minRecordsLost: 0 },
     ]);
-    expect((await runCli('t/0 --unclean')).out).toContain(`node ${winner} now leads t/0`);
+    expect((await runCli('t/0 --unclean')).out).toContain('node 3 now leads t/0');
   });
 
   it('suggest a command that restores writes when the only surviving replica is below min ISR', async () => {

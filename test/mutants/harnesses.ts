@@ -38,6 +38,7 @@ import type * as DamagedQuorum from '../sim/scenarios/damaged-quorum.ts';
 import type * as Degraded from '../sim/scenarios/degraded-brokers.ts';
 import type * as Descriptors from '../sim/scenarios/descriptors.ts';
 import type * as Distant from '../sim/scenarios/distant-nodes.ts';
+import type * as FeatureLevels from '../sim/scenarios/feature-levels.ts';
 import type * as SessionModel from '../sim/scenarios/fetch-session-model.ts';
 import type * as FetchSessions from '../sim/scenarios/fetch-sessions.ts';
 import type * as Forks from '../sim/scenarios/forks.ts';
@@ -333,6 +334,9 @@ export const harnesses: readonly Harness[] = [
       for (const run of Object.values(module.sequenceScenarios)) await run();
     }),
   },
+  scenarioHarness<typeof FeatureLevels>('feature-levels', 'test/sim/scenarios/feature-levels.ts', [
+    (module) => module.expectRefusalUntilFinalized(),
+  ]),
   scenarioHarness<typeof QueueStorage>('queue-storage', 'test/sim/scenarios/queue-storage.ts', [
     (module) => module.expectLocalJobsRunInOutage(8_000),
     (module) => module.expectRecreatedTopicIsReadInFull(),

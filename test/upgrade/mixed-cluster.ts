@@ -19,8 +19,13 @@ export function requirePreviousVersion({ skip }: TestContext): Build {
   return previousVersion() ?? skip('run "npm run tools -- previous-version" first');
 }
 
-/** Runs the executable that `useBuild` has chosen for the node. */
-const launcher = `require('./build-' + process.argv[process.argv.indexOf('--node-id') + 1] + '.cjs');`;
+/** Writes a program that runs the executable that `useBuild` has chosen for the node. */
+export function writeLauncher(directory: string): string {
+  const program = join(directory, 'launcher.cjs');
+  const id = "process.argv[process.argv.indexOf('--node-id') + 1]";
+  writeFileSync(program, `require('./build-' + ${id} + '.cjs');`);
+  return program;
+}
 
 /** Starts one node for each build. */
 export async function startMixedCluster(
@@ -28,8 +33,7 @@ export async function startMixedCluster(
   settings: (directory: string) => Readonly<Record<string, string>>,
 ): Promise<ProcessCluster> {
   const directory = await mkdtemp(join(tmpdir(), 'highwater-upgrade-'));
-  const program = join(directory, 'launcher.cjs');
-  writeFileSync(program, launcher);
+  const program = writeLauncher(directory);
   for (const [index, build] of builds.entries()) useBuild({ directory }, index + 1, build);
   const chosen = settings(directory);
   const password = 'super-user' in chosen && { HIGHWATER_SUPER_USER_PASSWORD: operator.password };

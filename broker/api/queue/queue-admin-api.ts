@@ -2,10 +2,9 @@ import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/met
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import { isOverStateQuota } from '../../../proto/model/client-state.ts';
-import { cannotListWaiting, jobPageLimits } from '../../../proto/model/delivery.ts';
+import { jobPageLimits } from '../../../proto/model/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
-import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
 import {
   type PartitionNumber,
   partitionKey,
@@ -321,11 +320,10 @@ export class QueueAdminApi {
     context: RequestContext,
     request: JobQuery,
   ): ReturnType<QueueProgress['listJobs']> {
-    const { admission, clock, metadata, progress } = this.#options;
+    const { admission, clock, progress } = this.#options;
     const { name, offset, state } = request;
     authorizeQueue(this.#options, context, 'describe', name);
     const partition = await this.#jobPartition(context, request);
-    if (state === 'waiting' && !hasLevel2(metadata.image.featureLevel)) throw cannotListWaiting();
     const quota = admission.quotas.fetch;
     const isWithinQuota =
       quota.delayMs(context.principal) === 0 ||

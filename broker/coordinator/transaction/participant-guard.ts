@@ -17,7 +17,6 @@ import { brokerMethods } from '../../../proto/link/methods.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
 import type { NodeId, PartitionNumber } from '../../../proto/model/ids.ts';
 import type { TransactionMarker } from '../../../proto/records/control-batch.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
@@ -100,7 +99,7 @@ export class ParticipantGuard {
    * duplicate, which a former leader may have admitted early.
    */
   async confirm(participant: Participant, claim: TransactionClaim): Promise<void> {
-    if (claim.verifyOnly || !hasLevel2(this.#options.image().featureLevel)) return;
+    if (claim.verifyOnly) return;
     const slot = this.#slot(participant, claim);
     const { admission, store } = slot;
     const writes = store.unresolved(claim.producerId);
@@ -216,7 +215,7 @@ export class ParticipantGuard {
 
   /** A queue's markers are stored in another partition, so its leader's election does not order them. */
   #admitsEarly({ kind }: Participant): boolean {
-    return kind !== 'queue' && hasLevel2(this.#options.image().featureLevel);
+    return kind !== 'queue';
   }
 
   /** Resolves once the participant is recorded, or earlier if a preview admits the transaction. */

@@ -49,8 +49,6 @@ export interface TransactionCoordinatorOptions extends CoordinatorOptions {
   readonly logger: Logger;
   readonly counters: TransactionCounters;
   readonly maxEpoch: number;
-  /** Whether the cluster's feature level allows a state with two unfinished transactions. */
-  mayOverlap(): boolean;
   allocateProducerId(): Promise<ProducerId>;
   /** Resolves once the participant has replicated the marker, or no longer exists. */
   sendMarker(delivery: MarkerDelivery, signal: AbortSignal): Promise<void>;
@@ -479,11 +477,7 @@ export class TransactionCoordinator extends Coordinator<TransactionTable, Transa
 
   #context(): TransitionContext {
     const { agreedTime, maxEpoch } = this.#options;
-    return {
-      wallMs: Math.max(0, Math.floor(agreedTime())),
-      maxEpoch,
-      mayOverlap: this.#options.mayOverlap(),
-    };
+    return { wallMs: Math.max(0, Math.floor(agreedTime())), maxEpoch };
   }
 }
 

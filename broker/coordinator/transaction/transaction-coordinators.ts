@@ -14,7 +14,6 @@ import {
   transactionsTopicPartitions,
 } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
@@ -166,7 +165,6 @@ export class TransactionCoordinators {
       logger,
       maxEpoch,
       counters: this.#counters,
-      mayOverlap: () => hasLevel2(this.#options.image().featureLevel),
       allocateProducerId: () => this.#producerIds.next(),
       sendMarker: (delivery, signal) => this.#sendMarker(delivery, options.log.epoch, signal),
     });

@@ -49,8 +49,6 @@ export interface CompactionPass {
    */
   readonly dropTombstonesBelow: number;
   readonly deleteRetentionMs: number;
-  /** Whether batches record that their tombstones were dropped, as they do from feature level 2. */
-  readonly marksDroppedTombstones?: boolean;
   /** Base offsets of the batches that producer state remembers. */
   readonly remembered: ReadonlySet<number>;
   /** The aborted transactions in the segments of the pass. */
@@ -166,7 +164,7 @@ export class BatchFilter {
       criteria,
     );
     this.#dropped += header.recordCount - selection.count;
-    if (selection.dropsTombstones && mayDropTombstones && this.#pass.marksDroppedTombstones)
+    if (selection.dropsTombstones && mayDropTombstones)
       header = { ...header, attributes: header.attributes | attributeBits.hadTombstones };
     if (selection.count === 0) {
       this.#hasChanged = true;

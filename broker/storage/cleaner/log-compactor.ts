@@ -152,8 +152,7 @@ class ProgressTracker {
       // A segment that was already clean may come from a swap that a crashed process never synced.
       await this.#context.fs.syncDirectory(log.folder);
       const changes = new LogChanges().cleanerCheckpoint(log.key, after);
-      if (log.repairsBatches)
-        changes.segmentSizes(log.key, { from: 0, to: after.cleanedTo }, clean);
+      changes.segmentSizes(log.key, { from: 0, to: after.cleanedTo }, clean);
       await log.saveMetadata(log.transactions.removeAbortsBelow(changes, after.cleanedTo));
       return;
     }
@@ -239,7 +238,6 @@ class Compaction {
       nowMs: this.#context.expiryTime(),
       dropTombstonesBelow: mayDropTombstones ? (checkpoint?.cleanedTo ?? 0) : 0,
       deleteRetentionMs: compaction.deleteRetentionMs,
-      marksDroppedTombstones: log.repairsBatches,
       remembered: await this.#findRememberedBatches(segments, plan.end),
       aborted,
       stuckAt: -1,
@@ -374,7 +372,7 @@ class Compaction {
       // A user who has just turned compaction off expects to keep the remaining records.
       if (this.#isStale || log.config.compaction === undefined) return false;
       // A file that grows, as one does by a merge, must not be taken for an old copy.
-      if (log.repairsBatches && bytes > (old[0]?.bytes ?? 0))
+      if (bytes > (old[0]?.bytes ?? 0))
         await log.saveMetadata(
           new LogChanges().segmentSizes(log.key, { from: baseOffset, to: baseOffset + 1 }),
         );

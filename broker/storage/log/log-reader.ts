@@ -67,7 +67,6 @@ export interface EpochSource {
   readonly isTruncating: boolean;
   readonly generation: number;
   readonly damagedRanges?: readonly DamagedRange[];
-  readonly repairsBatches?: boolean;
 }
 
 export class LogReader {
@@ -224,7 +223,7 @@ export class LogReader {
 
   /** A first block that ends in damage is served only once the other replicas have been asked (rule B5.13). */
   #mayBeOtherLog({ segmentBase, position }: LogPosition): boolean {
-    if (!isInFirstBlock(segmentBase, position) || this.#log.repairsBatches !== true) return false;
+    if (!isInFirstBlock(segmentBase, position)) return false;
     return this.#log.damagedRanges?.[0]?.trustsFirstBlock !== true;
   }
 

@@ -196,8 +196,7 @@ export class PartitionLog {
     this.#metadata = { ...metadata, highWatermark, isTruncating: false, reliedOnPageCache: false };
     this.#setEpochs(metadata.epochs.filter((entry) => entry.startOffset <= end));
     const { damage } = metadata;
-    this.#awaitsBatches =
-      damage?.isRepairable ?? (damage !== undefined && damage.at < end && this.repairsBatches);
+    this.#awaitsBatches = damage?.isRepairable ?? (damage !== undefined && damage.at < end);
 
     this.transactions = new LogTransactions(context.store, this, () => this.#loadForTransactions());
     this.#files = new LogFiles(context, this);
@@ -261,11 +260,6 @@ export class PartitionLog {
   /** True until the log's batches from the damage on are known to be intact, or to be of no use. */
   get awaitsBatches(): boolean {
     return this.#awaitsBatches;
-  }
-
-  /** Whether damaged batches are repaired in place, as they are from feature level 2. */
-  get repairsBatches(): boolean {
-    return this.#context.store.repairsBatches();
   }
 
   /** The total size of the segments. */
@@ -735,8 +729,7 @@ export class PartitionLog {
     await this.#writer.flushFiles();
     const isDamaged = this.damage !== undefined;
     // Damage below the target is repaired first. Truncating there would discard intact batches.
-    const mustBeIntact = !isDamaged && store.repairsBatches();
-    const end = await findPosition(handles, segments, target, isDamaged, mustBeIntact);
+    const end = await findPosition(handles, segments, target, isDamaged, !isDamaged);
     if (keepCopy) await this.#files.keepCopy(segments, end);
     else if (end.offset < this.#recoveredEnd && !isDamaged)
       await this.#context.tailQuarantine?.keep(this.key, this.folder, end);

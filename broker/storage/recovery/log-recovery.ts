@@ -1,8 +1,8 @@
 /**
  * Recovers one log after a crash. Every batch above the checkpoint end is verified, and the log is
  * truncated at the first invalid one. If that is corruption rather than a torn write, the bytes are
- * copied first and the log is marked as damaged (rules B4.15, B5.5). From feature level 2, corruption
- * that intact batches follow is left in place, to be repaired from other replicas (rule B5.13).
+ * copied first and the log is marked as damaged (rules B4.15, B5.5). Corruption that intact batches
+ * follow is left in place, to be repaired from other replicas (rule B5.13).
  *
  * The epoch history and producer state are rebuilt from the batches. Afterwards the files and
  * metadata are consistent and durable, and the active flag is cleared.
@@ -88,7 +88,7 @@ export async function recoverLog(
   const isComplete = isReachable && !lostVerified;
   const isKnownGood = isComplete && !input.isJournalDamaged;
   const verdict = await classifyLogEnd(context, { input, tail, files, isKnownGood });
-  if (verdict === 'damaged' && context.store.repairsBatches()) {
+  if (verdict === 'damaged') {
     const log = { key, input, known, files };
     const mayHaveEnd = stored !== 'damaged' && !input.hadMissingFiles && !input.isJournalDamaged;
     const holed =
@@ -359,9 +359,8 @@ async function commitRecovery(
   const keptPaths = verdict === 'damaged' ? await keepCopyFrom(logFolder, tail.end, kept) : [];
   if (verdict !== 'whole') warnOfTruncation(context, outcome, keptPaths);
   // Corruption that the scan has not covered is still on disk, and only its marker gets it repaired.
-  const { offset: verifiedFrom } = context.store.repairsBatches() ? tail.end : tail.start;
   const earlier =
-    known.damage !== undefined && known.damage.at < verifiedFrom ? known.damage : undefined;
+    known.damage !== undefined && known.damage.at < tail.end.offset ? known.damage : undefined;
   const damage: LogMetadata['damage'] =
     verdict === 'damaged'
       ? {
@@ -438,8 +437,7 @@ async function rebuildState(
   }: Pick<RecoveryOutcome, 'key' | 'known' | 'tail' | 'files'>,
 ): Promise<ProducerSnapshot | undefined> {
   await context.indexes.remove(key, start.segmentBase);
-  if (context.store.repairsBatches() && (known.damage?.at ?? Infinity) < end.offset)
-    return undefined;
+  if ((known.damage?.at ?? Infinity) < end.offset) return undefined;
   const segments = await SegmentSet.load(segmentContext(context, key), files, end);
   await segments.indexFrom(start);
   segments.saveActiveIndex();

@@ -207,7 +207,6 @@ async function markShortLogs(
     // If a later segment follows, the log has lost batches in its middle, and may still have its end.
     const files = await listSegmentFiles(fs, `${path}/logs/${logName(key)}`);
     const isRepairable =
-      store.repairsBatches() &&
       !mayLackRecords(metadata, false) &&
       files.some((later) => later.baseOffset > end.segmentBase && later.bytes > 0);
     changes.metadata(key, {

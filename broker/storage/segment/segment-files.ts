@@ -205,7 +205,7 @@ export async function keepCopyFrom(
 const copyChunkBytes = 1024 * 1024;
 
 /** Copies a file from a byte position on and syncs the copy. Unreadable blocks become zeros. */
-export async function copySegmentFrom(
+async function copySegmentFrom(
   fs: FileSystem,
   handles: HandlePool,
   copy: { readonly source: SegmentFile; readonly from: number; readonly path: string },

@@ -187,10 +187,8 @@ export class ClientRestoreTarget extends CopyWriter implements RestoreTarget {
         });
       if (body?.kind === 'queueChanged')
         await this.#createQueue(body.value).catch((caught: unknown) => {
-          const { code, message } = HighwaterError.from(caught);
-          // A controller of version 0.1.0 refuses a queue that has outlived one of its topics.
-          if (code !== 'UNKNOWN_TOPIC' && !isOverStateQuota(caught)) throw caught;
-          miss(`queue "${body.value.name}": ${message}`);
+          if (!isOverStateQuota(caught)) throw caught;
+          miss(`queue "${body.value.name}": ${caught.message}`);
         });
     }
     // These follow the queues, which may be older than the rule for naming dead-letter topics.

@@ -3,7 +3,7 @@ import {
   type ListJobsResponse,
   queueService,
 } from '../../../proto/generated/highwater/v1/queue.ts';
-import { cannotListWaiting, jobPageLimits, listedContent } from '../../../proto/model/delivery.ts';
+import { jobPageLimits, listedContent } from '../../../proto/model/delivery.ts';
 import { partitionNumber, type TopicPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { RequestOptions } from '../../context/admin-calls.ts';
@@ -118,7 +118,7 @@ export async function listJobs(
   for (const [{ topic, partition }, start] of page.remaining(candidates)) {
     const at = (position: number) => ({ topic, partition, offset: BigInt(position) });
     if (page.room === 0) return page.finish(at(start));
-    const response: ListJobsResponse = await context.calls.call(
+    const { jobs, nextOffset }: ListJobsResponse = await context.calls.call(
       queueService.listJobs,
       {
         name: queue.name,
@@ -130,8 +130,6 @@ export async function listJobs(
       },
       options,
     );
-    if (state === 'waiting' && response.state !== state) throw cannotListWaiting();
-    const { jobs, nextOffset } = response;
     for (const { key = null, value = null, memberId, dueMs, timestamp, ...job } of jobs) {
       page.spend((key?.length ?? 0) + (value?.length ?? 0));
       page.add({

@@ -13,7 +13,6 @@ import {
   deadLetterPrefixSetting,
 } from '../../../proto/model/broker-settings.ts';
 import { anonymousName, settingsCharge } from '../../../proto/model/client-state.ts';
-import { hasLevel2 } from '../../../proto/model/feature-levels.ts';
 import {
   defaultQueueSettings,
   type QueueSettings,
@@ -74,11 +73,6 @@ export function decideAlterQueue(
   const config = editSettings(before?.config ?? new Map(), request, queueSettings);
   if ('code' in config) return config;
   const settings = readQueueSettings(config);
-  if (settings.readUncommitted && !hasLevel2(image.featureLevel))
-    return invalidEdit(
-      'share.isolation.level',
-      'share.isolation.level=read_uncommitted needs feature level 2; upgrade every node, and run "highwater cluster features finalize"',
-    );
   const routeOwner =
     settings.deadLetter === undefined ? undefined : (request.routeOwner ?? before?.routeOwner);
   const keepsOwner = JSON.stringify(routeOwner) === JSON.stringify(before?.routeOwner);

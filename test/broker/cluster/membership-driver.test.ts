@@ -72,6 +72,28 @@ describe('MembershipDriver', () => {
     links.close();
   });
 
+  it('stops the node if the controller answers that the cluster is at feature level 1', async () => {
+    const world = createMemoryWorld();
+    onTestFinished(() => world.close());
+    const [broker, controller] = [await world.node(1), await world.node(2)];
+    const link = { clock: world.time.clock, logger };
+    const reject = serveMethod(controlMethods.register, async () => {
+      throw new HighwaterError('UNSUPPORTED_VERSION', 'refused', { details: { featureLevel: 1 } });
+    });
+    acceptRequests(controller.endpoint, 'control', () => ({ calls: new Map([reject]) }), link);
+    let failure: unknown;
+    const onFailure = (error: unknown): void => void (failure = error);
+    const { links, driver } = createMembership(broker, controller, { ...link, onFailure });
+    driver.start();
+    await world.until(() => failure !== undefined);
+    expect(failure).toMatchObject({
+      code: 'UNSUPPORTED_VERSION',
+      message: expect.stringContaining('highwater cluster features finalize') as string,
+    });
+    driver.close();
+    links.close();
+  });
+
   it('revokes the broker lease from all replicas if it expires while being announced to them', async () => {
     const { world: storage, manager, lease } = await createManager();
     const led = [0, 1, 2].map((at) => state([2], { partition: partitionNumber(at) }));

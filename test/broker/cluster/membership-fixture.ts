@@ -13,7 +13,9 @@ import type { MemoryWorld } from '../../proto/link/memory-world.ts';
 
 type Node = Awaited<ReturnType<MemoryWorld['node']>>;
 type FixtureOptions = Pick<MembershipOptions, 'clock' | 'logger'> &
-  Partial<Pick<MembershipOptions, 'registration'> & Pick<MembershipListener, 'onLease'>>;
+  Partial<
+    Pick<MembershipOptions, 'registration' | 'onFailure'> & Pick<MembershipListener, 'onLease'>
+  >;
 
 export const sessionMs = 2_000;
 const noop = () => undefined;
@@ -46,6 +48,7 @@ export function createMembership(broker: Node, controller: Node, options: Fixtur
       flushLatency: { currentMs: undefined },
     },
     storageStamp: () => 0,
+    onFailure: options.onFailure ?? noop,
     listener: {
       onGranted: () => Promise.resolve(),
       onRegistered: noop,

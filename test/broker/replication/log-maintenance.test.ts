@@ -73,7 +73,6 @@ async function setup(
     ...{ logs, clock, logger: recordingLogger(lines) },
     topicName: () => 'orders',
     hosted: { replicas: () => drivers, find: (_topicId, partition) => drivers[partition] },
-    repairsBatches: () => false,
     onDamage: (_driver, damage) => void damages.push(damage),
     onRecoverable() {},
   });

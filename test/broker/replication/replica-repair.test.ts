@@ -14,10 +14,9 @@ import {
   topicWith,
 } from '../../proto/metadata/metadata-builders.ts';
 import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
-import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
+import { failWith } from '../../support/runtime/disk-faults.ts';
 import { batch } from '../storage/batches.ts';
 import { LogWorld } from '../storage/log-world.ts';
-import { created, electedWith, opened } from './support/election-images.ts';
 import { createManager } from './support/manager-fixture.ts';
 
 describe('repair of a corrupt replica', () => {
@@ -29,39 +28,20 @@ describe('repair of a corrupt replica', () => {
     await world.settle();
     const repair = new ReplicaRepair(nodeId(2));
     const partition = state([1, 2, 3], { isr: nodes(1, 3) });
-    const replica = { log, partition, mustStartOver: false };
 
     await world.run(log.markDamage(offset(4)));
     repair.forget(log);
-    expect(repair.decide(replica)).toBe('truncate');
-    await world.run(repair.truncate(replica));
+    expect(repair.decide(log, partition)).toBe('truncate');
+    await world.run(repair.truncate(log, partition));
     for (let at = 4; at < 6; at++) log.append([batch({ baseOffset: at })]);
     await world.settle();
-    expect(repair.decide(replica)).toBe('open');
+    expect(repair.decide(log, partition)).toBe('open');
 
     await world.run(log.markDamage(offset(2)));
     repair.forget(log);
-    expect(repair.decide(replica)).toBe('truncate');
-    await world.run(repair.truncate(replica));
+    expect(repair.decide(log, partition)).toBe('truncate');
+    await world.run(repair.truncate(log, partition));
     expect(log.logEndOffset).toBe(2);
-  });
-
-  it('does not truncate a compacted log that is being copied onto an empty disk', async () => {
-    const world = new LogWorld();
-    await world.start();
-    const log = await world.create();
-    const repair = new ReplicaRepair(nodeId(2));
-    const partition = state([1, 2, 3], { isr: nodes(1, 3), suspects: nodes(2) });
-    const replica = { log, partition, mustStartOver: true };
-    expect(repair.decide(replica)).toBe('open');
-    repair.onOpened(replica);
-
-    log.append([batch({ baseOffset: 0 })]);
-    await world.settle();
-    expect(repair.decide(replica)).toBe('open');
-
-    const restarted = new ReplicaRepair(nodeId(2));
-    expect(restarted.decide(replica)).toBe('truncate');
   });
 
   it('keeps the high watermark at or above the log start when a deletion races the repair', async () => {
@@ -77,36 +57,9 @@ describe('repair of a corrupt replica', () => {
     await world.settle();
     expect(log.logStartOffset).toBe(0);
     const partition = state([1, 2, 3], { isr: nodes(1, 3) });
-    await world.run(
-      new ReplicaRepair(nodeId(2)).truncate({ log, partition, mustStartOver: false }),
-    );
+    await world.run(new ReplicaRepair(nodeId(2)).truncate(log, partition));
     await deleted;
     expect([log.logStartOffset, log.highWatermark, log.logEndOffset]).toEqual([4, 4, 4]);
-  });
-
-  it('repairs a recreated replica although the old one was removed in mid-repair', async () => {
-    const { world, manager } = await createManager();
-    const compacted = (partition: PartitionState) =>
-      record('topicCreated', {
-        ...{ topicId: theTopic, name: 'orders', isInternal: false, partitions: [partition] },
-        config: new Map([['cleanup.policy', 'compact']]),
-      });
-    const outOfSync = state([1, 2, 3], { isr: nodes(1, 3) });
-    const suspect = { ...outOfSync, suspects: nodes(2) };
-    const refilling = after(clusterOf(1, 2, 3), compacted(suspect));
-    await world.run(manager.start(refilling));
-    const deleted = after(refilling, record('topicDeleted', { topicId: theTopic }));
-    for (const image of [deleted, after(deleted, compacted(outOfSync))]) manager.apply(image);
-    await world.run(manager.settled());
-    const log = world.directory.get({ topicId: theTopic, partition: suspect.partition });
-    log?.append([batch({ baseOffset: 0 })]);
-    await world.settle();
-    expect(log?.logEndOffset).toBe(1);
-
-    manager.apply(after(deleted, compacted(suspect)));
-    await world.run(manager.settled());
-    expect(log?.logEndOffset).toBe(0);
-    manager.stop();
   });
 });
 
@@ -174,62 +127,6 @@ describe('a repaired replica that appears in the ELR', () => {
     manager.apply(after(before, record('partitionChanged', { topicId: theTopic, state: later })));
     expect(log.damage !== undefined).toBe(isMarked);
     manager.stop();
-  });
-});
-
-describe('delayed repair of a shortened log at feature level 1', () => {
-  const atLevel1 = (image: typeof created): typeof created => ({ ...image, featureLevel: 1 });
-  const elected = atLevel1(electedWith(3, [3]));
-  const leaderless = atLevel1(opened);
-
-  /** A replica that has stopped because an append found its segment file too short. */
-  async function stopped() {
-    const { world, manager } = await createManager({ reserveBytes: 0 });
-    await world.run(manager.start(atLevel1(created)));
-    const [driver] = manager.replicas();
-    if (driver === undefined) throw new Error('expected an open replica');
-    driver.log.append([batch({ baseOffset: 0 })]);
-    await world.settle(20_000); // Let the idle log unload.
-    truncateFile(world.disk, `/data/logs/${logName(driver)}/00000000000000000000.log`, 0);
-    driver.log.append([batch({ baseOffset: 1 })]);
-    await world.settle();
-    expect(driver.state.role.kind).toBe('stopped');
-    const expectBack = async (): Promise<void> => {
-      await world.settle(10_000);
-      const [again] = manager.replicas();
-      expect([again?.state.role.kind, again?.log.endOffset]).toEqual(['follower', 0]);
-      manager.stop();
-    };
-    return { world, manager, expectBack };
-  }
-
-  it('re-replicates the missing records once the partition has a leader again', async () => {
-    const { world, manager, expectBack } = await stopped();
-    manager.apply(leaderless);
-    await world.settle(10_000);
-    manager.apply(elected);
-    await expectBack();
-  });
-
-  it('re-replicates the missing records if the leader was lost during the corruption scan', async () => {
-    const { world, manager, expectBack } = await stopped();
-    world.disk.latency = ({ kind }) => {
-      if (kind === 'list') manager.apply(leaderless);
-      return 0;
-    };
-    await world.settle(10_000);
-    world.disk.latency = () => 0;
-    manager.apply(elected);
-    await expectBack();
-  });
-
-  it('re-replicates the missing records if the first corruption scan failed', async () => {
-    const { world, manager, expectBack } = await stopped();
-    manager.apply(elected);
-    world.disk.faults.add(onOperation('list'), failWith('EMFILE'));
-    await world.settle(10_000);
-    world.disk.faults.clear();
-    await expectBack();
   });
 });
 

@@ -1,7 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import type { LogConfig } from '../../../broker/storage/log-config.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import { offset } from '../../../proto/model/offset.ts';
+import { segmentFileName } from '../../../broker/storage/segment/segment-files.ts';
+import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { allOf, failWith, hang, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
@@ -39,8 +40,12 @@ async function almostFull(): Promise<LogWorld> {
   return world;
 }
 
-function corruptSecondSegment(world: LogWorld): void {
-  flipBit(world.disk, `/data/logs/${logName(keyOf(0))}/00000000000000000002.log`, 8 * 900);
+/** Leaves no intact batch after the damage, so that recovery has to truncate it. */
+function corruptFromOffset3(world: LogWorld): void {
+  for (let at = 3; at < 10; at++) {
+    const name = segmentFileName(offset(at - (at % 2)));
+    flipBit(world.disk, `/data/logs/${logName(keyOf(0))}/${name}`, 8 * (300 + 600 * (at % 2)));
+  }
 }
 
 function listKeptCopies(world: LogWorld): Promise<string[]> {
@@ -162,8 +167,9 @@ describe('reserved free disk space', () => {
 describe('backing up truncated or corrupt data on a nearly full disk', () => {
   it('fails recovery with DISK_FULL, leaving no partial copy, until there is space', async () => {
     const world = await almostFull();
+    await world.run(world.log().setVerifiedEpoch(leaderEpoch(1)));
     world.kill();
-    corruptSecondSegment(world);
+    corruptFromOffset3(world);
     for (let tries = 0; tries < 2; tries++) {
       await expect(world.start()).rejects.toMatchObject({
         code: 'DISK_FULL',
@@ -191,40 +197,15 @@ describe('backing up truncated or corrupt data on a nearly full disk', () => {
     expect(world.log().logEndOffset).toBe(10);
   });
 
-  it('lets the corruption scan report corruption without leaving a partial copy', async () => {
-    const world = await almostFull();
-    corruptSecondSegment(world);
-    world.disk.capacityBytes = world.disk.usedBytes + 100;
-    const found = await world.run(
-      world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)),
-    );
-    expect(found?.damage).toMatchObject({ at: 3, keptPath: undefined });
-    expect(await listKeptCopies(world)).toEqual([]);
-  });
-
-  it('does not let the corruption scan use the reserve', async () => {
-    const world = await almostFull();
-    world.kill();
-    world.limits = { reserveBytes: 5_000 };
-    world.disk.capacityBytes = world.disk.usedBytes + 5_500;
-    await world.start();
-    corruptSecondSegment(world);
-    const writes = world.disk.countOf('write');
-    const found = await world.run(
-      world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)),
-    );
-    expect(found?.damage).toMatchObject({ at: 3, keptPath: undefined });
-    expect(world.disk.countOf('write')).toBe(writes);
-  });
-
   it("does not leak the segment's file handle when the copy cannot be created", async () => {
     const world = await almostFull();
-    corruptSecondSegment(world);
+    world.disk.capacityBytes *= 2;
     const openFailure = world.disk.faults.add(
       allOf(onOperation('open'), onPath(/\/kept\//)),
       failWith('ENOSPC'),
     );
-    await world.run(world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9)));
+    const truncation = world.run(world.log().truncateTo(offset(3), { keepCopy: true }));
+    await expect(truncation).rejects.toMatchObject({ isFull: true });
     expect(openFailure.hitCount).toBe(1);
     await world.run(world.directory.delete([keyOf(0)]));
     expect(world.disk.countOf('close')).toBe(world.disk.countOf('open') - openFailure.hitCount);

@@ -64,32 +64,6 @@ describe('Raft transport', () => {
     await world.close();
   });
 
-  it.each([
-    { maxFeatureLevel: 1, requests: 0 },
-    { maxFeatureLevel: 2, requests: 1 },
-  ])(
-    'sends $requests repair requests to a peer that supports feature level $maxFeatureLevel',
-    async ({ maxFeatureLevel, requests }) => {
-      const world = createMemoryWorld();
-      const node = await world.node(1);
-      const peer = await world.node(2, { identity: { maxFeatureLevel } });
-      const accepted = acceptAll(peer, 'raft');
-      const [from, to] = [voterAt(node).id, voterAt(peer).id];
-      const { clock } = world.time;
-      const transport = createLinkTransport({ endpoint: node.endpoint, clock, self: from });
-      transport.start({ onMessage() {}, onPeerLost() {}, onPeerGone() {} });
-      transport.setPeers([voterAt(peer)]);
-      await world.settle();
-      const last = { index: logIndex(1), term: term(1) };
-      const wanted = { last, commitIndex: last.index, checksum: 0, offset: 0 };
-      transport.send({ from, to, term: term(1), body: { kind: 'repair-request', ...wanted } });
-      await world.settle();
-      expect(accepted[0]?.seen.frames).toHaveLength(requests);
-      transport.close();
-      await world.close();
-    },
-  );
-
   it('responds on the incoming stream in use after a stale stream opens and closes', async () => {
     const world = createMemoryWorld();
     const [node, leader] = [await world.node(1), await world.node(2)];

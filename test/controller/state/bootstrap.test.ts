@@ -27,7 +27,7 @@ describe('bootstrapCluster', () => {
         .open('meta', { durability: 'synced', tables: quorumTables });
       await bootstrapCluster(
         await openQuorumStore(store),
-        { clusterId: clusterId(uuid(9)), featureLevel: 1 },
+        { clusterId: clusterId(uuid(9)), featureLevel: 2 },
         voters,
       );
       const { loaded } = await openQuorumStore(store);

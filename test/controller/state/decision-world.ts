@@ -174,8 +174,7 @@ export class DecisionWorld {
       listeners: [],
       peerHost: 'localhost',
       peerPort: 9100 + id,
-      minFeatureLevel: 1,
-      maxFeatureLevel: featureLevels.maxFeatureLevel,
+      ...featureLevels,
       damaged: [],
       ...change,
     };

@@ -32,7 +32,7 @@ async function survivor(): Promise<KeyValueStore> {
   const quorum = await openQuorumStore(store);
   await bootstrapCluster(
     quorum,
-    { clusterId: clusterId(uuid(9)), featureLevel: 1 },
+    { clusterId: clusterId(uuid(9)), featureLevel: 2 },
     [1, 2, 3].map(voterOf),
   );
   const changes = [[1, 2, 3].map((id) => registered(id)), unfenced, [topicWith(state([1, 2, 3]))]];

@@ -24,8 +24,8 @@ export const batchRepairMutants: readonly Mutant[] = [
     'truncate-in-recovery',
     'Recovery discards the intact batches that follow damage.',
     'broker/storage/recovery/log-recovery.ts',
-    "verdict === 'damaged' && context.store.repairsBatches()",
-    'false',
+    "if (verdict === 'damaged') { const log",
+    'if (false) { const log',
   ),
   mutant(
     'save-epochs-late',
@@ -38,15 +38,8 @@ export const batchRepairMutants: readonly Mutant[] = [
     'truncate-after-lost-end',
     'A log that has lost its end is truncated at its first damaged batch.',
     'broker/storage/log/partition-log.ts',
-    'damage.at < end && this.repairsBatches',
+    'damage.at < end',
     'false',
-  ),
-  mutant(
-    'empty-suspect-compacted-log',
-    'A suspect compacted log is emptied before it is copied again.',
-    'broker/replication/replica-repair.ts',
-    'topic.settings.compacts && !log.repairsBatches',
-    'topic.settings.compacts',
   ),
   {
     ...mutant(
@@ -183,8 +176,8 @@ export const batchRepairMutants: readonly Mutant[] = [
     'serve-first-block-unchecked',
     "A read returns batches of another log's first block.",
     'broker/storage/log/log-reader.ts',
-    '!isInFirstBlock(segmentBase, position) ||',
-    'true ||',
+    'if (!isInFirstBlock(segmentBase, position)) return false;',
+    'return false;',
   ),
   mutant(
     'serve-unconfirmed-first-block',

@@ -3,6 +3,18 @@ import type { Mutant } from '../patch.ts';
 
 export const formatMutants: readonly Mutant[] = [
   {
+    name: 'feature-levels/run-at-retired-level',
+    rule: 'B4.24',
+    breaks: 'A controller manages a cluster whose feature level this version no longer supports.',
+    patches: [
+      {
+        file: 'broker/main/controller-role.ts',
+        find: '!isRetiredLevel(featureLevel)',
+        replace: 'true',
+      },
+    ],
+  },
+  {
     name: 'format/store-unreadable',
     rule: 'S63',
     breaks: 'A message is stored although its decoder refuses it.',

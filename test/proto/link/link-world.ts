@@ -1,6 +1,7 @@
 /** The transport-independent fixture for peer link tests. */
 
 import type { LinkTimings } from '../../../proto/link/timings.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import type {
   LinkAcceptor,
@@ -61,8 +62,7 @@ export function testIdentity(number: number, overrides: Partial<PeerIdentity> = 
     nodeId: nodeId(number),
     storageId: storageId(`50000000-0000-4000-8000-${tail}`),
     incarnationId: incarnationId(`10000000-0000-4000-8000-${tail}`),
-    minFeatureLevel: 1,
-    maxFeatureLevel: 1,
+    ...featureLevels,
     ...overrides,
   };
 }

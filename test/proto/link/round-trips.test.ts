@@ -99,7 +99,7 @@ describe('the round trip of a peer link', () => {
     expect(roundTrips.to(two)).toBeCloseTo(200);
   });
 
-  test('ignores the empty heartbeat of version 0.1.0, and impossible times', () => {
+  test('ignores an empty heartbeat, and impossible times', () => {
     const echo = new LinkEcho(250);
     const headers = [Number.NaN, -Infinity, 1_001, 900].map((echoMs) =>
       encodeTimedHeartbeat({ sentMs: 0, echoMs }).subarray(frameHeadBytes),

@@ -57,8 +57,7 @@ export function registered(id: number, incarnation = 1): MetadataRecord {
     listeners: [],
     peerHost: 'localhost',
     peerPort: 9100 + id,
-    minFeatureLevel: 1,
-    maxFeatureLevel: featureLevels.maxFeatureLevel,
+    ...featureLevels,
   });
 }
 

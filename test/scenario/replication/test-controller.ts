@@ -384,8 +384,7 @@ class ProductionController {
       listeners: [],
       peerHost: 'localhost',
       peerPort: 9_100,
-      minFeatureLevel: 1,
-      maxFeatureLevel: featureLevels.maxFeatureLevel,
+      ...featureLevels,
       damaged: [],
     };
     this.#commit(decideRegistration(this.image, request, 'gone'));

@@ -21,7 +21,6 @@ export interface KeyValue {
 export interface SceneOptions {
   readonly world?: World;
   readonly settings?: Readonly<Record<string, string>>;
-  readonly featureLevel?: number;
   readonly bounds?: BoundsPlan;
 }
 
@@ -30,13 +29,12 @@ export type DamageScene = Awaited<ReturnType<typeof startDamageScene>>;
 /** The scrubber makes a pass every ten `cleaner-check-ms`. */
 export async function startDamageScene(
   topics: Readonly<Record<string, Record<string, string>>>,
-  { world = new World(1), settings = {}, featureLevel = 2, bounds }: SceneOptions = {},
+  { world = new World(1), settings = {}, bounds }: SceneOptions = {},
 ) {
   const { cluster } = createCluster(
     ['controller', 'broker', 'broker', 'broker'],
     {
       settings: { 'cleaner-check-ms': '200', ...settings },
-      initialFeatureLevel: featureLevel,
       bounds: { journalFileBytes: 16_384, ...bounds },
       coordinators: { partitions: 1, segmentBytes: 4_096 },
     },

@@ -2,8 +2,10 @@
  * A machine in the quorum simulation: a persistent disk and at most one process, which can be
  * killed, paused or lose power.
  */
+
 import { createLinkEndpoint } from '../../../proto/link/link-endpoint.ts';
 import type { LinkTimings } from '../../../proto/link/timings.ts';
+import { featureLevels } from '../../../proto/model/feature-levels.ts';
 import { clusterId, incarnationId, type NodeId, type StorageId } from '../../../proto/model/ids.ts';
 import type { KeyValueOpener } from '../../../proto/runtime/key-value.ts';
 import type { LinkEndpoint } from '../../../proto/runtime/link.ts';
@@ -136,8 +138,7 @@ export class Machine {
         nodeId,
         storageId,
         incarnationId: incarnationId(`00000000-0000-4000-8000-${suffix}`),
-        minFeatureLevel: 1,
-        maxFeatureLevel: 2,
+        ...featureLevels,
       },
       network: this.#world.network.of(nodeId),
       clock,

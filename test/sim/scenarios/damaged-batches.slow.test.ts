@@ -112,10 +112,7 @@ describe('replicas that are all damaged, at different places', () => {
     expectOverlappingBlockReplaced,
   );
 
-  it.each([1, 2])(
-    'copy a first segment that was lost together with the metadata, at feature level %i',
-    expectLostStartCopied,
-  );
+  it('copy a first segment that was lost together with the metadata', expectLostStartCopied);
 
   it.each(['all', 'most'] as const)(
     'do not copy a first block of another log that has %s of their offsets',
@@ -234,15 +231,6 @@ describe('a damaged replica', () => {
     'gets back the committed part of a compacted tail whose end was never committed',
     expectPartlyCommittedTailRestored,
   );
-
-  it('is truncated and copied again at feature level 1', async () => {
-    const scene = await withBatches({}, 1);
-    await scene.stopBrokers();
-    damagerOf(scene, scene.brokers[1])(10);
-    await expectRecovery(scene);
-    expect(scene.world.reached.has('log-damaged')).toBe(true);
-    expect(scene.world.reached.has('batches-repaired')).toBe(false);
-  });
 });
 
 describe('a replica that has lost storage', () => {

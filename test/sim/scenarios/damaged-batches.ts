@@ -17,11 +17,8 @@ export const record = (key: number | string, bytes = 500): KeyValue => ({
 const slowScrub = { 'cleaner-check-ms': '10000' };
 
 /** Topic `t` has 40 batches of one record. */
-export async function withBatches(
-  config: Record<string, string> = {},
-  featureLevel = 2,
-): Promise<DamageScene> {
-  const scene = await startDamageScene({ t: config }, { featureLevel });
+export async function withBatches(config: Record<string, string> = {}): Promise<DamageScene> {
+  const scene = await startDamageScene({ t: config });
   for (let at = 0; at < 40; at++) await scene.send('t', record(at));
   await scene.time.advance(100);
   return scene;
@@ -280,7 +277,7 @@ export async function expectWrongLastEpochRepaired(): Promise<void> {
 
 /** A follower has crashed as one of version 0.1.0 could: with one batch of an epoch that it has only verified. */
 export async function expectBatchOfNewEpochKept(): Promise<void> {
-  const scene = await withBatches({}, 1);
+  const scene = await withBatches();
   const [follower, leader] = scene.brokers;
   await scene.run(
     scene.client.admin.electLeader({ topic: 't', partition: 0 }, { leader: leader.id }),
@@ -327,8 +324,8 @@ export async function expectSlowLogScrubbed(): Promise<void> {
 }
 
 /** A replica loses its first segment, and the metadata that says where its log starts. */
-export async function expectLostStartCopied(featureLevel = 2): Promise<void> {
-  const scene = await withBatches({ 'segment.bytes': '4096' }, featureLevel);
+export async function expectLostStartCopied(): Promise<void> {
+  const scene = await withBatches({ 'segment.bytes': '4096' });
   const [node] = scene.brokers;
   await scene.stopBrokers();
   deleteFile(node.disk, scene.batches(node, 't')[0]?.path ?? '');

@@ -1,7 +1,4 @@
-/**
- * Repairs that cannot happen at once, at feature level 2. At level 1 these replicas are truncated: see
- * `unclean-election.test.ts`, `sim-disk-faults.test.ts` and `replica-repair.test.ts`.
- */
+/** Repairs that cannot happen at once. */
 import { describe, expect, it } from 'vitest';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';

@@ -3,7 +3,6 @@ import {
   expectBrokerRevealsFork,
   expectChosenHistoryReturns,
   expectCommittedEntriesKept,
-  expectDigestStartsAtLevel2,
   expectForeignChangeHalts,
   expectForkHalts,
   expectQuarantineResumed,
@@ -15,13 +14,6 @@ describe('a voter that is restored from an old copy', () => {
   it.each(['metadata', 'handshake', 'broker'] as const)(
     'waits for the others if a voter knows that it once had more (evidence: %s)',
     expectRollbackNoticed,
-  );
-});
-
-describe('an upgraded cluster', () => {
-  it(
-    'has no digest at feature level 1, and agrees on one from level 2 on',
-    expectDigestStartsAtLevel2,
   );
 });
 

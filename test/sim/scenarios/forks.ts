@@ -288,33 +288,6 @@ export async function expectRollbackNoticed(evidence: Evidence): Promise<void> {
   ok(cluster.nodes.every(({ running }) => running?.readiness.isReady));
 }
 
-/** Node 3 has no digest yet when it returns, and node 2 starts from a snapshot that has one. */
-export async function expectDigestStartsAtLevel2(): Promise<void> {
-  const snapshots = { everyBytes: 500, trailingBytes: 0, chunkBytes: 512 };
-  const { world, cluster, client } = await startCluster(combined, 3_000, {
-    snapshots,
-    initialFeatureLevel: 1,
-  });
-  const run = <Value>(work: Promise<Value>) => world.time.complete(work, 60_000);
-  const digests = () =>
-    new Set(
-      cluster.nodes.flatMap(({ running }) =>
-        [running?.controller, running?.broker].map((role) => role?.image.history.digest),
-      ),
-    );
-  await run(client.admin.createTopic({ name: 'before' }));
-  deepStrictEqual(digests(), new Set([0]));
-  cluster.node(3)?.kill();
-  await run(client.admin.finalizeFeatures());
-  for (const name of ['a', 'b', 'c', 'd'])
-    await run(client.admin.createTopic({ name, replicationFactor: 2 }));
-  cluster.node(2)?.losePower();
-  for (const node of cluster.nodes) node.start();
-  await world.time.advance(8_000);
-  strictEqual((await run(client.admin.health())).status, 'healthy');
-  ok(digests().size === 1 && !digests().has(0));
-}
-
 /** As after a machine was reverted with its memory, the leader commits a change of another history. */
 export async function expectForeignChangeHalts(): Promise<void> {
   const { world, cluster } = await startCluster(combined, 3_000);

@@ -17,25 +17,22 @@ import {
 } from './lost-logs.ts';
 import { createScraper } from './setup.ts';
 
-describe.each([1, 2] as const)(
-  'a broker that has lost track of a log, at feature level %i',
-  (level) => {
+describe('a broker that has lost track of a log', () => {
+  describe.each(['checked', 'unchecked'] as const)('in a store whose rows are %s', (store) => {
     it.each(Object.keys(losses) as Loss[])('is not elected if the log has %s', (loss) =>
-      expectNoElectionOfLostLog(loss, level),
+      expectNoElectionOfLostLog(loss, store),
     );
 
-    it('keeps the records of a folder whose row is gone', () => expectFolderKept(level));
-
-    it('is suspect if its store is from before the log was created', () =>
-      expectOlderStoreNoticed(level));
+    it('keeps the records of a folder whose row is gone', () => expectFolderKept(store));
 
     it('keeps the records past the checkpoint end if the active flag is gone', () =>
-      expectTailKeptWithoutActiveFlag(level));
+      expectTailKeptWithoutActiveFlag(store));
+  });
 
-    it('leads a partition whose log it never got to create', () =>
-      expectNeverCreatedLogToLead(level));
-  },
-);
+  it('is suspect if its store is from before the log was created', expectOlderStoreNoticed);
+
+  it('leads a partition whose log it never got to create', expectNeverCreatedLogToLead);
+});
 
 describe('a broker whose row of an aborted transaction has a damaged key', () => {
   it('still hides the aborted records', expectAbortRebuilt);
@@ -46,11 +43,8 @@ describe('a broker whose machine was reverted with its memory', () => {
 });
 
 describe('a compacted log whose row is gone', () => {
-  it.each([
-    ['is saved before it is copied again at feature level 1', 1],
-    ['keeps its records at feature level 2', 2],
-  ] as const)('%s', async (_, level) => {
-    const scene = await lostLogScene(level);
+  it('keeps its records', async () => {
+    const scene = await lostLogScene();
     const { time, client, cluster, run, first, second } = scene;
     const config = { 'cleanup.policy': 'compact' } as const;
     await run(client.admin.createTopic({ name: 't', assignment: [[second.id, first.id]], config }));
@@ -61,16 +55,16 @@ describe('a compacted log whose row is gone', () => {
     await time.advance(5_000);
     expect(cluster.isFullyReplicated).toBe(true);
     const folder = `/data/logs/${topicNamed(cluster.image, 't')?.topicId}-0`;
-    const paths = filesIn(first.disk, level === 1 ? '/data/kept' : folder, /./);
+    const paths = filesIn(first.disk, folder, /./);
     const copies = paths.map((path) => contentOf(first.disk, path));
-    expect(filesIn(first.disk, '/data/kept', /./).length).toBe(level === 1 ? 1 : 0);
+    expect(filesIn(first.disk, '/data/kept', /./)).toEqual([]);
     expect(copies.join()).toContain('precious');
   });
 });
 
 describe('a replica with committed records that its leader lacks', () => {
   it('is reported as halted, and then as quarantined once the guide is followed', async () => {
-    const scene = await lostLogScene(2);
+    const scene = await lostLogScene();
     const { time, client, cluster, run, send, stop, first, second } = scene;
     const findings = async () => {
       const { status, problems, notes } = await run(client.admin.health());

@@ -10,12 +10,14 @@ import { connectClient, startCluster } from './setup.ts';
 
 const tables = [...logTables, 'checksums'];
 
+/** Whether the damaged store has its checksums. One in format 2 has none. */
+type Store = 'checked' | 'unchecked';
+
 /** Starts a controller and three brokers. The first broker also has a log that stays undamaged. */
-export async function lostLogScene(featureLevel: 1 | 2) {
+export async function lostLogScene(kind: Store = 'checked') {
   const { world, cluster, client } = await startCluster(
     ['controller', 'broker', 'broker', 'broker'],
     2_000,
-    { initialFeatureLevel: featureLevel },
   );
   const { time } = world;
   const [, first, second, third] = cluster.nodes;
@@ -55,6 +57,9 @@ export async function lostLogScene(featureLevel: 1 | 2) {
         if (changed !== undefined) changes.push({ table, ...changed });
       }
     ok(changes.length > 0, `no row to change in ${names.join()}`);
+    if (kind === 'unchecked')
+      for (const { key } of store.range('checksums', {}))
+        changes.push({ table: 'checksums', key, value: undefined });
     await run(store.commit(changes));
     await run(store.close());
   };
@@ -89,8 +94,8 @@ export const losses = {
 export type Loss = keyof typeof losses;
 
 /** The damaged broker returns while the only other one with every record is still down. */
-export async function expectNoElectionOfLostLog(loss: Loss, featureLevel: 1 | 2): Promise<void> {
-  const scene = await lostLogScene(featureLevel);
+export async function expectNoElectionOfLostLog(loss: Loss, store: Store): Promise<void> {
+  const scene = await lostLogScene(store);
   const { time, cluster, first, second, third, send, stop } = scene;
   await scene.create('t', [first, second, third]);
   await send('early');
@@ -113,8 +118,8 @@ export async function expectNoElectionOfLostLog(loss: Loss, featureLevel: 1 | 2)
 }
 
 /** The folder holds the only copy. The partition waits, and an operator can accept what is there. */
-export async function expectFolderKept(featureLevel: 1 | 2): Promise<void> {
-  const scene = await lostLogScene(featureLevel);
+export async function expectFolderKept(store: Store): Promise<void> {
+  const scene = await lostLogScene(store);
   const { time, client, first } = scene;
   await scene.create('t', [first]);
   await scene.send('only');
@@ -128,8 +133,8 @@ export async function expectFolderKept(featureLevel: 1 | 2): Promise<void> {
 }
 
 /** The store is consistent, and only seconds old, but predates the log. */
-export async function expectOlderStoreNoticed(featureLevel: 1 | 2): Promise<void> {
-  const scene = await lostLogScene(featureLevel);
+export async function expectOlderStoreNoticed(): Promise<void> {
+  const scene = await lostLogScene();
   const { time, first } = scene;
   await time.advance(500);
   const older = first.storage.copy();
@@ -146,7 +151,7 @@ export async function expectOlderStoreNoticed(featureLevel: 1 | 2): Promise<void
 
 /** The controllers know a later stamp than the running broker, as after its machine was reverted. */
 export async function expectRevertedMachineNoticed(): Promise<void> {
-  const scene = await lostLogScene(2);
+  const scene = await lostLogScene();
   const { time, world, cluster, first } = scene;
   await scene.create('t', [first]);
   await scene.send('only');
@@ -162,8 +167,8 @@ export async function expectRevertedMachineNoticed(): Promise<void> {
   deepStrictEqual([scene.state()?.leader, scene.state()?.suspects], [undefined, [first.id]]);
 }
 
-export async function expectTailKeptWithoutActiveFlag(featureLevel: 1 | 2): Promise<void> {
-  const scene = await lostLogScene(featureLevel);
+export async function expectTailKeptWithoutActiveFlag(store: Store): Promise<void> {
+  const scene = await lostLogScene(store);
   await scene.create('t', [scene.first]);
   await scene.send('only');
   scene.first.kill();
@@ -174,7 +179,7 @@ export async function expectTailKeptWithoutActiveFlag(featureLevel: 1 | 2): Prom
 }
 
 export async function expectAbortRebuilt(): Promise<void> {
-  const scene = await lostLogScene(2);
+  const scene = await lostLogScene();
   const { time, client, first } = scene;
   await scene.create('t', [first]);
   const aborted = client.producer({ transactionalId: 'a' }).transaction(async (tx) => {
@@ -191,8 +196,8 @@ export async function expectAbortRebuilt(): Promise<void> {
   deepStrictEqual(await scene.readAll(), ['plain']);
 }
 
-export async function expectNeverCreatedLogToLead(featureLevel: 1 | 2): Promise<void> {
-  const scene = await lostLogScene(featureLevel);
+export async function expectNeverCreatedLogToLead(): Promise<void> {
+  const scene = await lostLogScene();
   const { time, client, first, second } = scene;
   // The store has both gained and lost a log.
   await scene.create('gone', [first]);
@@ -210,11 +215,11 @@ export async function expectNeverCreatedLogToLead(featureLevel: 1 | 2): Promise<
 
 /** One run for each seed of the mutants' harness. */
 export const lostLogRuns: readonly (() => Promise<void>)[] = [
-  () => expectNoElectionOfLostLog('neither rows nor a folder', 2),
-  () => expectFolderKept(1),
-  () => expectOlderStoreNoticed(2),
-  () => expectTailKeptWithoutActiveFlag(1),
-  () => expectNeverCreatedLogToLead(2),
+  () => expectNoElectionOfLostLog('neither rows nor a folder', 'checked'),
+  () => expectFolderKept('unchecked'),
+  expectOlderStoreNoticed,
+  () => expectTailKeptWithoutActiveFlag('unchecked'),
+  expectNeverCreatedLogToLead,
   expectAbortRebuilt,
   expectRevertedMachineNoticed,
 ];

@@ -3,7 +3,7 @@ import { readProjectFile } from '../../support/repository.ts';
 import { countRoundTrips, operations } from './round-trips.ts';
 
 const page = 'docs/reference/round-trips.md';
-const rows = readProjectFile(page).matchAll(/^\| (.+) \| ([\d.]+) \| ([\d.]+) \| ([\d.]+) \|$/gm);
+const rows = readProjectFile(page).matchAll(/^\| (.+) \| ([\d.]+) \| ([\d.]+) \|$/gm);
 const published = new Map([...rows].map(([, name, ...counts]) => [name, counts.map(Number)]));
 
 describe(`the round trips in ${page}`, () => {
@@ -17,7 +17,6 @@ describe(`the round trips in ${page}`, () => {
     async (name, operation) => {
       expect([
         await countRoundTrips(operation, 'nodes'),
-        await countRoundTrips(operation, 'nodes', 1),
         await countRoundTrips(operation, 'client'),
       ]).toEqual(published.get(name));
     },

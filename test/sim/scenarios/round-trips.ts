@@ -24,11 +24,10 @@ const combined = 'broker,controller';
  * Three nodes with the default timers, each the leader of one partition of `t`. The leader of `t/0` is
  * neither the active controller nor a coordinator, and a group's coordinator is not a transaction's.
  */
-async function startScene(farFromNodes: LinkEnd, initialFeatureLevel?: number) {
+async function startScene(farFromNodes: LinkEnd) {
   const { world, cluster, client } = await startCluster([combined, combined, combined], 5_000, {
     ...{ sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000, flushMs: 0, latencyMs: 0.01 },
     network: { links: [{ between: [farFromNodes, 'nodes'], roundTrip: roundTripMs }] },
-    initialFeatureLevel,
   });
   const { time } = world;
   const run = <Value>(work: Promise<Value>) => time.complete(work, 60_000);
@@ -75,9 +74,8 @@ async function startScene(farFromNodes: LinkEnd, initialFeatureLevel?: number) {
 export async function countRoundTrips(
   operation: Operation,
   farFromNodes: 'nodes' | 'client',
-  featureLevel?: number,
 ): Promise<number> {
-  const count = (await operation(await startScene(farFromNodes, featureLevel))) / roundTripMs;
+  const count = (await operation(await startScene(farFromNodes))) / roundTripMs;
   const whole = Math.floor(2 * count) / 2;
   return count - whole < 0.25 ? whole : count;
 }

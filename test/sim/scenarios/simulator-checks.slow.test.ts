@@ -23,9 +23,9 @@ function smallSwarm(): ClusterSwarm {
 }
 
 /** Starts the cluster with the checkers and clients of a randomized run, but without its faults. */
-async function startWatchedCluster(initialFeatureLevel = 2) {
+async function startWatchedCluster() {
   const world = new World(1);
-  const cluster = new SimCluster(world, { ...smallSwarm(), initialFeatureLevel });
+  const cluster = new SimCluster(world, smallSwarm());
   const clients = new ClusterClients(cluster, cluster.swarm, watchCluster(cluster, cluster.swarm));
   for (const node of cluster.nodes) node.start();
   await world.time.complete(clients.start(), 30_000);
@@ -92,39 +92,33 @@ describe("the simulator's safety checks", () => {
     expect(cluster.isFullyReplicated).toBe(true);
   });
 
-  it.each([
-    ['drop', 1],
-    ['keep', 2],
-  ])(
-    'let a damaged replica %s what it has refetched if it is killed before it rejoins the ISR, at level %i',
-    async (_, level) => {
-      const { world, time, cluster, clients, state, controller, leader, follower } =
-        await startWatchedCluster(level);
-      const replica = () => [...follower.replicas][0];
-      await time.advance(1_000);
-      // A clean stop empties the journal, from which recovery would otherwise restore the segment.
-      follower.restart();
-      await time.advance(3_000);
-      follower.kill();
-      const damaged = copyStorage(follower);
-      damageLogTails(damaged.disk, 'missing segment');
-      follower.loseDisk(damaged);
-      await time.advance(500);
-      const writtenMeanwhile = [...leader.replicas][0]?.log.endOffset ?? Infinity;
+  it('let a damaged replica keep what it has refetched if it is killed before it rejoins the ISR', async () => {
+    const { world, time, cluster, clients, state, controller, leader, follower } =
+      await startWatchedCluster();
+    const replica = () => [...follower.replicas][0];
+    await time.advance(1_000);
+    // A clean stop empties the journal, from which recovery would otherwise restore the segment.
+    follower.restart();
+    await time.advance(3_000);
+    follower.kill();
+    const damaged = copyStorage(follower);
+    damageLogTails(damaged.disk, 'missing segment');
+    follower.loseDisk(damaged);
+    await time.advance(500);
+    const writtenMeanwhile = [...leader.replicas][0]?.log.endOffset ?? Infinity;
 
-      // The leader's request to extend the ISR is late, so the replica stays marked as damaged.
-      world.network.setDelay(leader.id, controller.id, { latencyMs: 300, jitterMs: 0 });
-      follower.start();
-      await time.runUntil(() => (replica()?.state.log.stored ?? 0) >= writtenMeanwhile, 10_000);
-      expect(replica()?.log.isDamaged).toBe(true);
-      expect(state()?.isr).toEqual([leader.id]);
-      follower.kill();
-      follower.start();
-      await time.runUntil(() => replica() !== undefined, 10_000);
-      expect((replica()?.log.endOffset ?? Number.NaN) < writtenMeanwhile).toBe(level === 1);
+    // The leader's request to extend the ISR is late, so the replica stays marked as damaged.
+    world.network.setDelay(leader.id, controller.id, { latencyMs: 300, jitterMs: 0 });
+    follower.start();
+    await time.runUntil(() => (replica()?.state.log.stored ?? 0) >= writtenMeanwhile, 10_000);
+    expect(replica()?.log.isDamaged).toBe(true);
+    expect(state()?.isr).toEqual([leader.id]);
+    follower.kill();
+    follower.start();
+    await time.runUntil(() => replica() !== undefined, 10_000);
+    expect(replica()?.log.endOffset).toBeGreaterThanOrEqual(writtenMeanwhile);
 
-      world.network.healAll();
-      await converge(cluster, clients, () => false);
-    },
-  );
+    world.network.healAll();
+    await converge(cluster, clients, () => false);
+  });
 });

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
 import { valuesOf } from '../../client/support/records.ts';
-import { flipBit } from '../../support/runtime/disk-damage.ts';
 import { startCluster } from './setup.ts';
 
 describe('unclean.recovery=longest', () => {
@@ -41,45 +40,6 @@ describe('unclean.recovery=longest', () => {
     await time.advance(20_000);
     const ends = cluster.brokers.map(({ id }) => cluster.replica(id, topicId, 0)?.log.endOffset);
     expect(ends).toEqual([records, records]);
-  });
-
-  it('prefers a replica with records to one that lost its files while running', {
-    tags: 'slow',
-  }, async () => {
-    const { world, cluster, client } = await startCluster(
-      ['controller', 'broker', 'broker', 'broker'],
-      3_000,
-      // From level 2, the replica would be repaired in place.
-      { initialFeatureLevel: 1 },
-    );
-    const { time } = world;
-    const producer = client.producer({ acks: 'all' });
-    const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
-    const config = { 'min.insync.replicas': '1', 'unclean.recovery': 'longest' } as const;
-    const topic = { name: 't', partitions: 1, replicationFactor: 3, config };
-    await time.complete(client.admin.createTopic(topic), 30_000);
-    for (let sent = 0; sent < records; sent++) await send();
-    const topicId = cluster.partitions()[0]?.topic.topicId ?? '';
-    const leaderNow = () => cluster.node(cluster.partitions()[0]?.state.leader ?? 0);
-    const stale = leaderNow();
-    stale?.kill();
-    await time.advance(20_000);
-    const leader = leaderNow();
-    const emptied = cluster.brokers.find((node) => node !== leader && node !== stale);
-    if (stale === undefined || leader === undefined || emptied === undefined)
-      throw new Error('expected three brokers');
-
-    const files = emptied.disk.mount(time.clockFor('hand'));
-    await time.complete(files.removeTree(`/data/logs/${topicId}-0`), 1_000);
-    await send();
-    await time.runUntil(() => cluster.replica(emptied.id, topicId, 0)?.log.endOffset === 0, 20_000);
-    leader.loseDisk();
-    await time.advance(3_000);
-    leader.start();
-    stale.start();
-    await time.advance(10_000);
-    const ends = cluster.brokers.map(({ id }) => cluster.replica(id, topicId, 0)?.log.endOffset);
-    expect(ends).toEqual([records, records, records]);
   });
 });
 
@@ -155,58 +115,6 @@ describe('a read with an end offset from the log end or beyond after an unclean 
       expect(await read({ from: { offset: 2n, leaderEpoch: 1 } })).toBe(0);
     },
   );
-});
-
-describe('a corrupt replica that is the last one left', () => {
-  const records = 5;
-
-  it('is not elected automatically, but can be elected uncleanly', { tags: 'slow' }, async () => {
-    const { world, cluster, client } = await startCluster(
-      ['controller', 'broker', 'broker'],
-      3_000,
-      // From level 2, the replica would be repaired in place.
-      { initialFeatureLevel: 1 },
-    );
-    const { time } = world;
-    const producer = client.producer({ acks: 'all' });
-    const send = () => time.complete(producer.send({ topic: 't', value: 'v' }), 30_000);
-    const config = { 'min.insync.replicas': '1' } as const;
-    const topic = { name: 't', partitions: 1, replicationFactor: 2, config };
-    await time.complete(client.admin.createTopic(topic), 30_000);
-    for (let sent = 0; sent < records; sent++) await send();
-    const [placed] = cluster.partitions();
-    const leaderNow = () => cluster.partitions()[0]?.state.leader;
-    const damaged = cluster.node(leaderNow() ?? 0);
-    const other = cluster.brokers.find((node) => node !== damaged);
-    if (placed === undefined || damaged === undefined || other === undefined)
-      throw new Error('expected two brokers with a topic');
-    const { topicId } = placed.topic;
-    await time.advance(10_000);
-    const path = `/data/logs/${topicId}-0/00000000000000000000.log`;
-    flipBit(damaged.disk, path, 8 * (damaged.disk.file(path).size - 5));
-
-    const isOut = (): boolean => cluster.replica(damaged.id, topicId, 0) === undefined;
-    await time.runUntil(isOut, 200_000);
-    await time.advance(1_000);
-    expect(leaderNow()).toBe(other.id);
-    expect(isOut()).toBe(true);
-    other.loseDisk();
-    await time.advance(30_000);
-    expect(leaderNow()).toBeUndefined();
-
-    const partition = { topic: 't', partition: 0 };
-    const elected = await time.complete(
-      client.admin.electLeader(partition, { unclean: true }),
-      30_000,
-    );
-    expect(elected.candidates).toMatchObject([
-      { nodeId: damaged.id, suspect: true, storedEnd: BigInt(records - 1) },
-    ]);
-    damaged.restart();
-    await time.advance(10_000);
-    expect(leaderNow()).toBe(damaged.id);
-    expect((await send()).offset).toBe(BigInt(records));
-  });
 });
 
 describe('a replica whose log starts beyond the end of the new leader', () => {

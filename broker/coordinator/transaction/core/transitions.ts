@@ -26,8 +26,6 @@ import {
 export interface TransitionContext {
   readonly wallMs: number;
   readonly maxEpoch: number;
-  /** Whether a transaction may open while the previous one's markers are outstanding. */
-  readonly mayOverlap?: boolean;
   /** An unused producer ID, supplied after a decision has asked for one. */
   readonly freshProducerId?: ProducerId | undefined;
 }
@@ -122,8 +120,7 @@ export function decideEnlist(
   const [earlier, alsoDecided] = decidedTransactions(state);
   const canOverlap =
     earlier === undefined ||
-    (context.mayOverlap === true &&
-      alsoDecided === undefined &&
+    (alsoDecided === undefined &&
       !isSameProducer(earlier.writer, state.producer) &&
       // Both are stored in one record.
       earlier.participants.length + participants.length <= limits.maxTransactionParticipants);

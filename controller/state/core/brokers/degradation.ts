@@ -18,7 +18,6 @@
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
 import { type Degradation, record } from '../../../../proto/metadata/records.ts';
 import { degradationCauses, describeDegradation } from '../../../../proto/model/degradation.ts';
-import { hasLevel2 } from '../../../../proto/model/feature-levels.ts';
 import type { NodeId, StorageId } from '../../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../../proto/model/offset.ts';
 import { type DiskSlack } from '../../../raft/core/inputs.ts';
@@ -109,7 +108,7 @@ export function createDegradationTracker(options: DegradationOptions): Degradati
 export function observeBrokers(
   tracker: DegradationTracker,
   sessions: SessionsState,
-  image: Pick<MetadataImage, 'brokers' | 'featureLevel'>,
+  image: Pick<MetadataImage, 'brokers'>,
 ): void {
   if (!tracker.options.isEnabled) return;
   const elapsedMs = sessions.clockMs - tracker.nowMs;
@@ -127,8 +126,7 @@ export function observeBrokers(
     if (broker.state === 'active') weighEvidence(tracker, seen, elapsedMs);
     adoptCommitted(tracker, seen, broker);
     const absence = observeLease(seen, broker);
-    if (absence === 'lost-lease' || (absence !== undefined && hasLevel2(image.featureLevel)))
-      weighReturn(tracker, seen, absence);
+    if (absence !== undefined) weighReturn(tracker, seen, absence);
   }
 }
 

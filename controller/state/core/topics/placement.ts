@@ -17,7 +17,6 @@ import { mayHostReplica } from '../../../../proto/metadata/machines.ts';
 import { PersistentMap } from '../../../../proto/metadata/persistent-map.ts';
 import { countInRack, fewestRackPairs, rackPairs } from '../../../../proto/metadata/racks.ts';
 import type { PartitionState } from '../../../../proto/metadata/records.ts';
-import { hasLevel2 } from '../../../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
 import {
   effectiveMinIsr,
@@ -146,11 +145,10 @@ export function chooseReplacement(
  * replacement aims at the spread that the partition had `before`, and anything else at the best one.
  */
 export function chooseRackGoal(
-  { brokers, featureLevel }: Pick<MetadataImage, 'brokers' | 'featureLevel'>,
+  { brokers }: Pick<MetadataImage, 'brokers'>,
   target: readonly NodeId[],
   before?: PartitionState,
 ): number | undefined {
-  if (!hasLevel2(featureLevel)) return undefined;
   const former = before === undefined ? [] : targetReplicas(before);
   const isReplacement = former.length === target.length;
   // Keep a goal that the target meets, because the reassignment may be cancelled.

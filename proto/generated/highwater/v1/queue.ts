@@ -833,7 +833,7 @@ export interface ListJobsResponse {
   readonly jobs: readonly ListedJob[];
   /** Where the next page starts, if there is one. A short or empty page can have one too. */
   readonly nextOffset?: Offset | undefined;
-  /** Repeats the request's state. Version 0.1.0 leaves it out, and takes WAITING for RUNNING. */
+  /** Repeats the request's state. */
   readonly state?: JobState | undefined;
 }
 

@@ -160,8 +160,7 @@ export interface ListTransactionsRequest {
   readonly partition: PartitionNumber;
   /** Lists the IDs that sort after this one. */
   readonly after: string;
-  /** Lists only the IDs whose transaction is open, committing or aborting. Version 0.1.0 ignores this
-   * field and the next two. */
+  /** Lists only the IDs whose transaction is open, committing or aborting. */
   readonly isUnfinishedOnly?: boolean | undefined;
   /** Lists only the IDs that contain this text, in any case. */
   readonly contains?: string | undefined;

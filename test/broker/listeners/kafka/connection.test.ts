@@ -74,7 +74,7 @@ describe('a Kafka connection', () => {
     const { apiKeys, finalizedFeatures } = await run(kafka.send(apiVersionsApi, 4, {}));
     expect(apiKeys).toContainEqual({ apiKey: 0, minVersion: 0, maxVersion: 13 });
     expect(finalizedFeatures).toMatchObject([
-      { name: 'highwater.version', maxVersionLevel: 2 },
+      { name: 'highwater.version', maxVersionLevel: 3 },
       { name: 'transaction.version', maxVersionLevel: 2 },
       { name: 'share.version', maxVersionLevel: 1 },
     ]);

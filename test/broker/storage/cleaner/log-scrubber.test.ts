@@ -63,14 +63,11 @@ describe('background corruption scan', () => {
     expect(report?.bytes).toBeGreaterThan(5000);
   });
 
-  it('reports the offset of a flipped bit and durably copies the corrupt bytes', async () => {
+  it('reports the offset of a flipped bit', async () => {
     const world = await tenBatches();
     corruptSecondSegment(world);
     const report = await world.run(scrub(world, 1e9));
     expect(report?.damage).toMatchObject({ at: 3, reason: 'checksum mismatch' });
-    const kept = report?.damage?.keptPath ?? '';
-    world.powerLoss(new SeededRandom(1), 'drop');
-    expect(world.disk.file(kept).size).toBeGreaterThan(600);
   });
 
   it('keeps its damage marker when recovery later finds corruption at a higher offset', async () => {
@@ -83,21 +80,11 @@ describe('background corruption scan', () => {
     world.kill();
     flipBit(world.disk, `${folder}/00000000000000000010.log`, 8 * 300);
     await world.start();
-    expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 10 }]);
+    expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 12 }]);
     expect(world.log().damage).toMatchObject({ at: 3 });
   });
 
-  it('copies the same corrupt bytes only once', async () => {
-    const world = await tenBatches();
-    corruptSecondSegment(world);
-    const first = await world.run(scrub(world, 1e9));
-    await world.settle(3_600_000);
-    expect(await world.run(scrub(world, 1e9))).toEqual(first);
-    const kept = await world.run(world.disk.mount(world.clock).list('/data/kept'));
-    expect(kept).toHaveLength(1);
-  });
-
-  it('checks the flushed part of the active segment, and copies it only once as it grows', async () => {
+  it('checks the flushed part of the active segment, also as it grows', async () => {
     const world = await tenBatches();
     const log = world.log();
     flipBit(world.disk, `${folder}/00000000000000000008.log`, 8 * 900);
@@ -106,8 +93,6 @@ describe('background corruption scan', () => {
     log.append([batch({ baseOffset: 10, payload: 10 })]);
     await world.settle(3_600_000);
     expect((await world.run(scrub(world, 1e9)))?.damage).toEqual(first?.damage);
-    const kept = await world.run(world.disk.mount(world.clock).list('/data/kept'));
-    expect(kept).toHaveLength(1);
   });
 
   it('checks sealed segments even before they are checkpointed', async () => {

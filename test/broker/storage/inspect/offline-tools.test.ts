@@ -147,17 +147,18 @@ describe('verifyLogs', () => {
   });
 
   it.each([
-    [1, 'damaged', 1],
-    [3, 'torn', 0],
+    [1, 'damaged', 1, { end: 4, damagedAt: 1 }],
+    [3, 'torn', 0, { end: 3, damagedAt: undefined }],
   ])(
     'agrees with recovery that corruption in batch %i of four is %s',
-    async (at, verdict, faults) => {
+    async (at, _, faults, recovered) => {
       const world = await withFourBatches();
       world.kill();
       flipBit(world.disk, file, 8 * (at * payload + 1_000));
       expect((await verify(world)).faults).toHaveLength(faults);
       await world.start();
-      expect(world.directory.recovered).toMatchObject([{ verdict }]);
+      const { logEndOffset, damage } = world.log();
+      expect({ end: logEndOffset, damagedAt: damage?.at }).toEqual(recovered);
     },
   );
 

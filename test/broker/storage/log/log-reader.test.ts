@@ -60,13 +60,18 @@ async function threeEpochs() {
   world.limits = { reserveBytes: 0, tailCacheBytes: 0 };
   await world.start();
   const log = await world.create();
-  log.append([2, 3, 5].map((epoch, at) => batch({ baseOffset: 10 * at, count: 10, epoch })));
+  // The first batch fills the first block, which a read would otherwise verify as a whole.
+  const batches = [2, 3, 5].map((epoch, at) =>
+    batch({ baseOffset: 10 * at, count: 10, epoch, payload: 4096 }),
+  );
+  const bytesEach = batches[0]?.length ?? 0;
+  log.append(batches);
   await world.settle();
   await world.run(log.flush());
   const read = async (from: number) =>
     log.read({ from: offset(from), maxBytes: 1, upTo: offset(30) });
   const flipEpoch = (index: number, bit: number): void =>
-    flipBit(world.disk, firstSegment, 8 * (index * batchBytes + layout.leaderEpoch + 3) + bit);
+    flipBit(world.disk, firstSegment, 8 * (index * bytesEach + layout.leaderEpoch + 3) + bit);
   return { world, log, read, flipEpoch };
 }
 

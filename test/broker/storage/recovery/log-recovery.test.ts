@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { LogChanges } from '../../../../broker/storage/log-store.ts';
+import { leaderEpoch } from '../../../../proto/model/offset.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import { allOf, failWith, nth, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { batch } from '../batches.ts';
@@ -59,8 +60,7 @@ describe('log recovery', () => {
 
   it('backs up and truncates a corrupt tail above the checkpoint end, marking the log as damaged', async () => {
     const { world, log } = await logWithFiveRecords();
-    log.append([batch({ baseOffset: 5, payload: 300 }), batch({ baseOffset: 6, payload: 300 })]);
-    await world.settle();
+    await world.run(log.setVerifiedEpoch(leaderEpoch(1)));
     const path = `/data/logs/${log.key.topicId}-0/00000000000000000000.log`;
     world.kill();
     flipBit(world.disk, path, 8 * 300);
@@ -107,8 +107,8 @@ describe('log recovery', () => {
       await world.run(fs.remove(`/data/logs/${log.key.topicId}-0/${name}`));
     }
     await world.start();
-    expect(world.log()).toMatchObject({ logStartOffset: 0, logEndOffset: 0, damage: { at: 0 } });
-    expect(world.directory.recovered[0]?.keptPaths).toHaveLength(4);
+    expect(world.log()).toMatchObject({ logStartOffset: 0, logEndOffset: 5, damage: { at: 0 } });
+    expect(await world.files()).toEqual(names.slice(1, 5));
   });
 
   it('fails if an intermediate flush of a long tail fails, and loses nothing on retry', {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { type FaultPredicate, type FileOperation } from '../../../../proto/virtual/disk-faults.ts';
 import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
@@ -238,26 +237,6 @@ describe('unsynced changes of a killed process, followed by a power loss', () =>
     await world.start();
     expect(world.log().logEndOffset).toBe(0);
   });
-
-  it.each([
-    ['content', allOf(onOperation('sync'), onPath(/\.bytes$/))],
-    ['directory entry', allOf(onOperation('sync-directory'), onPath(/kept$/))],
-  ])(
-    "do not lose the corruption scan's copy of corrupt bytes whose %s was not synced",
-    async (_, atFlush) => {
-      const world = await twoSegments();
-      await world.stop();
-      flipBit(world.disk, `/data/logs/${logName(keyOf(0))}/00000000000000000000.log`, 8 * 100);
-      await world.start();
-      const scrub = () => world.directory.scrub(keyOf(0), new TokenBucket(world.clock, 1e9));
-      await killAt(world, atFlush, scrub);
-      const path = (await world.run(scrub()))?.damage?.keptPath ?? '';
-      const copy = await world.disk.mount().stat(path);
-      expect(copy?.bytes).toBeGreaterThan(0);
-      world.powerLoss(new SeededRandom(1), 'drop');
-      expect((await world.disk.mount().stat(path))?.bytes).toBe(copy?.bytes);
-    },
-  );
 });
 
 describe('storage startup with missing files', () => {

@@ -34,7 +34,6 @@ describe('telling a torn write from corruption when record values resemble batch
     ['a few fake headers', 'torn', fakeHeaders(10)],
     ['more fake headers than can be checked', 'damaged', fakeHeaders(3_000)],
     ['a batch of an earlier offset', 'torn', first],
-    ['a batch of a later offset', 'damaged', batch({ baseOffset: 2 })],
   ])('classifies a torn batch containing %s as %s', async (_, verdict, value) => {
     const world = await crashWithValue(value);
     truncateFile(world.disk, file, payload);
@@ -42,13 +41,25 @@ describe('telling a torn write from corruption when record values resemble batch
     expect(world.directory.recovered).toMatchObject([{ verdict, logEndOffset: 1 }]);
   });
 
-  it.each([10, 3_000])(
-    'finds the valid batch after a corrupt length despite %i fake headers',
-    async (count) => {
+  it('takes a torn batch containing a batch of a later offset for corruption, to be repaired', async () => {
+    const world = await crashWithValue(batch({ baseOffset: 2 }));
+    truncateFile(world.disk, file, payload);
+    await world.start();
+    const { damage, awaitsBatches } = world.log();
+    expect([damage?.at, awaitsBatches]).toEqual([1, true]);
+  });
+
+  it.each([
+    [10, { verdict: 'whole', logEndOffset: 3 }],
+    [3_000, { verdict: 'damaged', logEndOffset: 1 }],
+  ])(
+    'does not take a corrupt length for a torn write despite %i fake headers',
+    async (count, recovered) => {
       const world = await crashWithValue(fakeHeaders(count));
       flipBit(world.disk, file, 8 * (first.length + layout.batchLength + 1) + 4);
       await world.start();
-      expect(world.directory.recovered).toMatchObject([{ verdict: 'damaged', logEndOffset: 1 }]);
+      expect(world.directory.recovered).toMatchObject([recovered]);
+      expect(world.log().damage).toMatchObject({ at: 1 });
     },
   );
 });

@@ -130,15 +130,15 @@ describe('an unreadable disk sector', () => {
   it('makes recovery back up the readable data and mark the log as damaged if above the checkpoint end', async () => {
     const world = new LogWorld();
     await world.start();
-    await world.appendSingly(await world.create(), 4, 6000);
+    await world.appendSingly(await world.create(), 2, 12_000);
     world.kill();
     makeUnreadable(world, '00.log', 13_000);
     await world.start();
-    expect(world.log()).toMatchObject({ logEndOffset: 2, damage: { at: 2 } });
+    expect(world.log()).toMatchObject({ logEndOffset: 1, damage: { at: 1 } });
     const [kept] = world.directory.recovered.flatMap(({ keptPaths }) => keptPaths);
     // The copy holds everything except the unreadable block.
     const bytes = world.disk.file(kept ?? '').content();
-    expect(bytes.filter((byte) => byte === 0x61).length).toBeGreaterThan(2 * 6000 - 4096 - 1);
+    expect(bytes.filter((byte) => byte === 0x61).length).toBeGreaterThan(12_000 - 4096 - 1);
   });
 
   it('below the truncation point blocks neither the truncation nor later appends', async () => {

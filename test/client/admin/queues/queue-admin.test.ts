@@ -73,13 +73,6 @@ describe('single jobs', () => {
     expect([all.length, new Set(all).size]).toEqual([80_001, 80_001]);
   });
 
-  it('lists waiting jobs only at feature level 2', { tags: 'slow' }, async () => {
-    const { q, ids } = await setUp({}, 1, { initialFeatureLevel: 1 });
-    await q.send('a');
-    await expect(ids({ state: 'waiting' })).rejects.toThrow('features finalize');
-    expect(await ids({ state: 'delayed' })).toEqual(['']);
-  });
-
   it('bounds the bytes of a page and of each value', { tags: 'slow' }, async () => {
     const { q, pages, deliverAt } = await setUp();
     for (let count = 0; count < 3; count++)

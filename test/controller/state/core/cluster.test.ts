@@ -21,9 +21,9 @@ describe('decideProducerIds', () => {
 });
 
 describe('decideFeatureLevel', () => {
-  const worldAtLevel1 = (): DecisionWorld => {
+  const worldAtLevel2 = (): DecisionWorld => {
     const world = new DecisionWorld([1]);
-    world.image = { ...world.image, featureLevel: 1 };
+    world.image = { ...world.image, featureLevel: 2 };
     return world;
   };
   /** Controller-only nodes, numbered from 7. */
@@ -31,37 +31,37 @@ describe('decideFeatureLevel', () => {
     levels.map((maxFeatureLevel, i) => ({ nodeId: nodeId(7 + i), maxFeatureLevel }));
 
   it.each([
-    [1, voters(2, 2), 'node 1 supported only up to level 1 when it last started'],
-    [2, voters(2, 1), 'node 8 supported only up to level 1 when it last started'],
-    [2, voters(2, undefined), 'node 8 has not connected to the active controller'],
+    [2, voters(3, 3), 'node 1 supported only up to level 2 when it last started'],
+    [3, voters(3, 2), 'node 8 supported only up to level 2 when it last started'],
+    [3, voters(3, undefined), 'node 8 has not connected to the active controller'],
   ])(
     'names the node that prevents an upgrade (%#)',
     (maxFeatureLevel, controllers, blockedReason) => {
-      const world = worldAtLevel1();
+      const world = worldAtLevel2();
       world.commit(world.register(1, 2, { maxFeatureLevel }));
       const ask = (level: number) => decideFeatureLevel(world.image, level, controllers);
-      expect(world.commit(ask(0))).toEqual({ level: 1, blockedReason });
-      expect(rejection(ask(2)).message).toBe(
-        `cannot set feature level 2; expected 1 to 1: ${blockedReason}`,
+      expect(world.commit(ask(0))).toEqual({ level: 2, blockedReason });
+      expect(rejection(ask(3)).message).toBe(
+        `cannot set feature level 3; expected 2 to 2: ${blockedReason}`,
       );
     },
   );
 
   it('raises the level to the highest that all nodes support and never lowers it', () => {
-    const world = worldAtLevel1();
-    world.commit(world.register(1, 2, { maxFeatureLevel: 3 }));
-    world.commit(world.register(2, 1, { maxFeatureLevel: 2 }));
-    expect(rejection(decideFeatureLevel(world.image, 3, voters(5)))).toMatchObject({
+    const world = worldAtLevel2();
+    world.commit(world.register(1, 2, { maxFeatureLevel: 4 }));
+    world.commit(world.register(2, 1, { maxFeatureLevel: 3 }));
+    expect(rejection(decideFeatureLevel(world.image, 4, voters(6)))).toMatchObject({
       code: 'UNSUPPORTED_VERSION',
-      details: { from: 1, to: 2 },
+      details: { from: 2, to: 3 },
     });
-    expect(world.commit(decideFeatureLevel(world.image, 0, voters(5)))).toMatchObject({ level: 2 });
-    expect(world.image.featureLevel).toBe(2);
-    expect(rejection(decideFeatureLevel(world.image, 1, voters(5))).code).toBe(
+    expect(world.commit(decideFeatureLevel(world.image, 0, voters(6)))).toMatchObject({ level: 3 });
+    expect(world.image.featureLevel).toBe(3);
+    expect(rejection(decideFeatureLevel(world.image, 2, voters(6))).code).toBe(
       'UNSUPPORTED_VERSION',
     );
-    expect(decideFeatureLevel(world.image, 0, voters(5))).toMatchObject({ records: [] });
-    expect(rejection(world.register(3, 1, { maxFeatureLevel: 1 })).code).toBe(
+    expect(decideFeatureLevel(world.image, 0, voters(6))).toMatchObject({ records: [] });
+    expect(rejection(world.register(3, 1, { maxFeatureLevel: 2 })).code).toBe(
       'UNSUPPORTED_VERSION',
     );
   });

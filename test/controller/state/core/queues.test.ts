@@ -59,12 +59,8 @@ describe('queue changes', () => {
     ]);
   });
 
-  it('allow uncommitted reads only from feature level 2, because older brokers would ignore them', () => {
+  it('allow uncommitted reads', () => {
     const config = { 'share.isolation.level': 'read_uncommitted' };
-    expect(create({ ...empty, featureLevel: 1 }, config)).toMatchObject({
-      code: 'INVALID_CONFIG',
-      message: expect.stringContaining('features finalize') as unknown,
-    });
     expect(apply(empty, create(empty, config)).queues.get(name)?.settings.readUncommitted).toBe(
       true,
     );

@@ -1036,7 +1036,7 @@ export interface PartitionState {
   /** The running reassignment is an automatic repair, which the controller may also cancel. */
   readonly isRepair?: boolean | undefined;
   /** Set while the controller has put more replicas in one rack than it wanted to: the number of
-   * pairs of replicas that should share a rack. From feature level 2. */
+   * pairs of replicas that should share a rack. */
   readonly rackGoal?: number | undefined;
 }
 
@@ -1393,7 +1393,7 @@ export const GroupConfigChanged = {
   },
 };
 
-/** The first record of every change from feature level 2 on. See proto/metadata/history.ts. */
+/** The first record of every change, except those of version 0.1.0. See proto/metadata/history.ts. */
 export interface HistoryExtended {
   /** The digest of the history that the change was decided on, or 0 for the first such change. */
   readonly previousDigest: number;

@@ -42,7 +42,7 @@ export interface RegisterBrokerRequest {
   readonly listeners: readonly BrokerListener[];
   /** Absent if the broker is a machine of its own. */
   readonly machine?: string | undefined;
-  /** The metadata history under which the logs were written. From feature level 2 on. */
+  /** The metadata history under which the logs were written. */
   readonly history?: History | undefined;
 }
 

@@ -6,7 +6,7 @@ import { History } from '../../../highwater/metadata/v1/records.ts';
 export interface MetadataSubscribe {
   /** The last revision that the subscriber applied, or 0 for none. */
   readonly revision: Revision;
-  /** The newest history that the subscriber has applied, even in an earlier process. From feature level 2 on. */
+  /** The newest history that the subscriber has applied, even in an earlier process. */
   readonly history?: History | undefined;
 }
 

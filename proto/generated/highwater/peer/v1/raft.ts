@@ -22,7 +22,7 @@ export interface RaftMessage {
   readonly toStorage: StorageId;
   /** The sender's term. */
   readonly term: Term;
-  /** What the sender has applied, and what it knows the recipient to have stored. From feature level 2 on. */
+  /** What the sender has applied, and what it knows the recipient to have stored. */
   readonly history?: History | undefined;
   readonly body: { readonly kind: 'preVoteRequest'; readonly value: RaftPreVoteRequest } | { readonly kind: 'preVoteResponse'; readonly value: RaftPreVoteResponse } | { readonly kind: 'voteRequest'; readonly value: RaftVoteRequest } | { readonly kind: 'voteResponse'; readonly value: RaftVoteResponse } | { readonly kind: 'appendRequest'; readonly value: RaftAppendRequest } | { readonly kind: 'appendAccepted'; readonly value: RaftAppendAccepted } | { readonly kind: 'appendRejected'; readonly value: RaftAppendRejected } | { readonly kind: 'snapshotChunk'; readonly value: RaftSnapshotChunk } | { readonly kind: 'snapshotProgress'; readonly value: RaftSnapshotProgress } | { readonly kind: 'timeoutNow'; readonly value: RaftTimeoutNow } | { readonly kind: 'repairRequest'; readonly value: RaftRepairRequest } | { readonly kind: 'repairEntries'; readonly value: RaftAppendRequest } | { readonly kind: 'repairChunk'; readonly value: RaftSnapshotChunk } | undefined;
 }

@@ -15,10 +15,9 @@ export interface VerifyTransactionRequest {
   /** The sender's metadata revision. */
   readonly revision: number;
   /** If set, a coordinator with this leader epoch or a later one need not prove its leadership to say
-   * that the participant was added. Needs feature level 2. */
+   * that the participant was added. */
   readonly trustedEpoch: number;
-  /** Asks whether another request has added the participant, even if that is not committed yet.
-   * Needs feature level 2. */
+  /** Asks whether another request has added the participant, even if that is not committed yet. */
   readonly isPreview: boolean;
 }
 

@@ -815,7 +815,7 @@ export interface ListShareJobsRequest {
   readonly delayed: boolean;
   readonly offset: Offset;
   readonly limit: number;
-  /** Lists waiting jobs instead of running ones. Feature level 2. */
+  /** Lists waiting jobs instead of running ones. */
   readonly waiting: boolean;
 }
 

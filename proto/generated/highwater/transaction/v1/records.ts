@@ -25,7 +25,7 @@ export interface StoredTransaction {
   readonly updatedAtMs: number;
   /** The name of the principal that is charged for the ID. */
   readonly owner: string;
-  /** The transaction before this one, while its markers are outstanding. Needs feature level 2. */
+  /** The transaction before this one, while its markers are outstanding. */
   readonly earlier?: StoredDecidedTransaction | undefined;
 }
 

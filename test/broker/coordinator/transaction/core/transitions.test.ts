@@ -80,10 +80,10 @@ describe('decideInit', () => {
 });
 
 describe('decideEnlist', () => {
-  it("waits for the previous transaction's markers, as does a new producer", () => {
+  it("need not wait for the previous transaction's markers, unlike a new producer", () => {
     const ending = accepted(end(openedBy(first), first, true));
     expect([enlist(ending, ending.producer).kind, init(ending).kind]).toEqual([
-      'needs-markers',
+      'accepted',
       'needs-markers',
     ]);
   });
@@ -102,7 +102,7 @@ describe('a transaction that opens before the previous one has finished', () => 
     decideEnlist(
       state,
       { ...state.producer, participants, addsParticipant: true, revision: 1 },
-      { ...context, mayOverlap: true },
+      context,
     );
   const ending = accepted(end(openedBy(last), last, true));
   const both = accepted(overlap(ending));

@@ -30,11 +30,6 @@ type Condition = number | 'full' | 'idle' | 'silent' | 'stopping';
 class SickWorld extends DecisionWorld {
   #starts = 1;
 
-  constructor(brokers?: number[], featureLevel = 2) {
-    super(brokers);
-    this.image = { ...this.image, featureLevel };
-  }
-
   /** Restarts one of three brokers, and lets it run for `seconds`. */
   bounce(id: number, how: 'crash' | 'shutdown', seconds = 2): this {
     const others = (own: Condition) => [1, 2, 3].map((each) => (each === id ? own : 1));
@@ -182,10 +177,6 @@ export const degradationRules: Readonly<Record<string, () => void>> = {
       const world = new SickWorld();
       for (let i = 0; i < 36; i++) equal(world.bounce((i % 3) + 1, how).causes, '- - -');
     }
-  },
-  'restarts degrade nobody at feature level 1'() {
-    const world = new SickWorld([1, 2, 3], 1);
-    for (let i = 0; i < 6; i++) equal(world.bounce(3, 'crash').causes, '- - -');
   },
   'probation doubles with each relapse'() {
     const world = new SickWorld();

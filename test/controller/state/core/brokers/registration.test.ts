@@ -149,7 +149,7 @@ describe('broker registration', () => {
   });
 
   it.each([
-    ['UNSUPPORTED_VERSION', { minFeatureLevel: 3, maxFeatureLevel: 4 }],
+    ['UNSUPPORTED_VERSION', { minFeatureLevel: 4, maxFeatureLevel: 5 }],
     ['INVALID_REQUEST', { port: 0 }],
     ['INVALID_REQUEST', { peerPort: 70_000 }],
     ['INVALID_REQUEST', { host: '' }],

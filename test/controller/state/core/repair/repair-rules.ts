@@ -30,7 +30,6 @@ interface Setup {
   readonly machines?: string;
   readonly assignment?: readonly (readonly number[])[];
   readonly afterMs?: number;
-  readonly featureLevel?: number;
 }
 
 /** A cluster with one topic `t`, by default on brokers 1, 2 and 3. Broker 3 has just been fenced. */
@@ -45,11 +44,9 @@ class RepairWorld extends DecisionWorld {
     machines,
     assignment = [[1, 2, 3]],
     afterMs = delayMs,
-    featureLevel = 2,
   }: Setup = {}) {
     const ids = Array.from({ length: (racks ?? machines)?.length ?? brokers }, (_, i) => i + 1);
     super(ids);
-    this.image = { ...this.image, featureLevel };
     this.#tracker = createRepairTracker(afterMs);
     for (const id of ids)
       this.restart(id, 2, { rack: racks?.[id - 1] ?? '', machine: machines?.[id - 1] });
@@ -240,12 +237,6 @@ export const repairRules: Readonly<Record<string, () => void>> = {
       config: new Map([['min.insync.replicas', '3']]),
     });
     equal([world.partition('u').rackGoal, world.partition('v').rackGoal], [undefined, 0]);
-  },
-  'stores no rack goal at feature level 1'() {
-    const world = afterRackOutage({ featureLevel: 1 });
-    world.heartbeat(3);
-    world.expectAfter(delayMs, []);
-    equal(world.spread, 'improvable');
   },
   'leaves a drained broker alone, and counts from the end of the drain'() {
     const world = new RepairWorld();
