@@ -331,7 +331,11 @@ function localFirst(controllers: readonly PeerAddress[], self: NodeId): PeerAddr
   ];
 }
 
-function excluding(peers: readonly PeerAddress[], excluded: readonly PeerAddress[]): PeerAddress[] {
+/** The peers whose node IDs are not among the excluded ones. */
+export function excluding(
+  peers: readonly PeerAddress[],
+  excluded: readonly PeerAddress[],
+): PeerAddress[] {
   return peers.filter(({ nodeId }) => excluded.every((peer) => peer.nodeId !== nodeId));
 }
 

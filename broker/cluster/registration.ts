@@ -10,11 +10,13 @@ import { limits } from '../../proto/model/limits.ts';
 import type { NamedAddress } from '../../proto/model/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../../proto/model/offset.ts';
 import { encodeStored } from '../../proto/model/stored.ts';
+import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { parseObject } from '../storage/checked-file.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
+import { savedStorageStamp } from '../storage/log-store.ts';
 
 /**
  * This broker's registration: the request, the part that is persisted for the next start, and
@@ -194,6 +196,11 @@ export class Registration {
     await this.#options.logs.renewStorageStamp(Buffer.from(JSON.stringify(state)));
     this.#saved = state;
   }
+}
+
+/** The voters that the `quorum` setting lacks or has at another address, as a broker last saved them. */
+export function savedMovedVoters(meta: KeyValueStore): readonly PeerAddress[] {
+  return parseSavedState(savedStorageStamp(meta))?.movedVoters ?? [];
 }
 
 /** Undefined if the value is absent or unreadable. The controller then takes the directory for an old copy. */

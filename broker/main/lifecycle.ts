@@ -172,6 +172,8 @@ class NodeLifecycle {
       shortage: this.#shortage,
       time,
       runtime,
+      endpoint,
+      signal,
       config,
       findTopic: (topicId) => this.#broker?.image.topics.get(topicId),
       onFatal: this.#fail,

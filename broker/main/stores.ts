@@ -6,8 +6,10 @@ import type { TopicId } from '../../proto/model/ids.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
+import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 import { hadRaftState, raftStateLostError } from '../cluster/bootstrap-file.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
+import { awaitSupportedLevel } from '../cluster/level-check.ts';
 import { topicLogConfig } from '../replication/partition-metadata.ts';
 import type { ChecksummedStore } from '../storage/checksummed-store.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
@@ -22,6 +24,8 @@ import { shareMemory } from './resource-limits.ts';
 export interface StoresOptions {
   readonly directory: DataDirectory;
   readonly runtime: NodeRuntime;
+  readonly endpoint: LinkEndpoint;
+  readonly signal: AbortSignal;
   readonly shortage: DescriptorShortage;
   readonly time: ClusterTime;
   readonly config: NodeConfig;
@@ -45,7 +49,7 @@ export async function openStores(options: StoresOptions): Promise<Stores> {
   const meta = await openMetaStore(keyValue, directory.path, logger);
   try {
     await checkNotOlder(directory, meta);
-    if (config.roles.includes('controller')) await checkStoredLevel(directory, meta);
+    await checkLevel(options, meta);
   } catch (caught) {
     await meta.close();
     throw caught;
@@ -107,16 +111,17 @@ export async function addChecksums(
 }
 
 /**
- * Refuses a controller whose own metadata is at a retired level, before anything is written and
- * without needing a quorum. A directory in the newest format is exempt: it has seen a supported level
- * or is new, so its log may only be damaged or incomplete. The level is checked again when a
- * controller becomes active, and when a broker registers.
+ * Refuses a retired level before anything is written. A controller judges by its own metadata, and so
+ * needs no quorum. A directory in the newest format is exempt: it is new or has seen a supported level.
+ * The level is checked again when a controller becomes active, and when a broker registers.
  */
-async function checkStoredLevel(directory: DataDirectory, meta: ChecksummedStore): Promise<void> {
-  if (meta.hasChecksums) return;
+async function checkLevel(options: StoresOptions, meta: ChecksummedStore): Promise<void> {
+  const { directory, config, runtime, endpoint, signal } = options;
+  if (meta.hasChecksums || (await directory.hasNewestFormat())) return;
+  if (!config.roles.includes('controller'))
+    return awaitSupportedLevel({ ...runtime, endpoint, signal, meta, quorum: config.quorum });
   const level = storedFeatureLevel(meta);
-  if (isRetiredLevel(level) && !(await directory.hasNewestFormat()))
-    throw retiredLevelError(`the metadata in ${directory.path}`, level);
+  if (isRetiredLevel(level)) throw retiredLevelError(`the metadata in ${directory.path}`, level);
 }
 
 /** Refuses an emptied or older store. Recovery would otherwise cut the logs back to match it. */

@@ -365,7 +365,7 @@ export class LogStore {
   }
 
   storageStamp(): Buffer | undefined {
-    return this.#nodeValue('stamp');
+    return savedStorageStamp(this.#store);
   }
 
   journalFloor(): number {
@@ -384,6 +384,10 @@ export class LogStore {
   #nodeValue(name: NodeValueName): Buffer | undefined {
     return this.#store.get(nodeTable, Buffer.from(name));
   }
+}
+
+export function savedStorageStamp(store: KeyValueStore): Buffer | undefined {
+  return store.get(nodeTable, Buffer.from('stamp'));
 }
 
 /** Rises at every start and every clean shutdown. Undefined for a new store. */

@@ -10,6 +10,7 @@ import { loadCapture, unpackFiles } from '../golden/archive.ts';
 import { topic } from '../golden/capture-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { type Build, thisBuild } from '../support/builds.ts';
+import { readTree } from '../support/read-tree.ts';
 import { requirePreviousVersion, useBuild, writeLauncher } from './mixed-cluster.ts';
 
 it('refuses a cluster at feature level 1 in every role, and takes over once it is finalized', async (context) => {
@@ -62,7 +63,16 @@ it('refuses a cluster at feature level 1 in every role, and takes over once it i
     );
     expect((await readFinalLog(client, 'second')).map((record) => record.text())).toEqual(['kept']);
   };
+  await oldBroker.kill('SIGTERM');
+  // Without the marker of its clean shutdown, a reboot would make the broker's replicas suspect.
+  const storedFiles = async () =>
+    [...(await readTree(join(directory, 'node-2')))].filter(([path]) =>
+      /^(logs|clean-stop)/.test(path),
+    );
+  const stopped = await storedFiles();
+  expect(stopped.length).toBeGreaterThan(1);
   await expectRefusal(oldBroker);
+  expect(await storedFiles()).toEqual(stopped);
   await restart(oldBroker, previous);
   await expectRecords();
   await oldBroker.kill('SIGTERM');

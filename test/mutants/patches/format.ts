@@ -15,6 +15,19 @@ export const formatMutants: readonly Mutant[] = [
     ],
   },
   {
+    name: 'feature-levels/open-logs-before-level-is-known',
+    rule: 'B4.24',
+    breaks:
+      'A broker recovers logs that were written at a retired level before it knows the current one.',
+    patches: [
+      {
+        file: 'broker/cluster/level-check.ts',
+        find: 'follower.image.featureLevel < featureLevels.minFeatureLevel',
+        replace: 'false',
+      },
+    ],
+  },
+  {
     name: 'format/store-unreadable',
     rule: 'S63',
     breaks: 'A message is stored although its decoder refuses it.',

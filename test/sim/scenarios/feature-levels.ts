@@ -1,5 +1,6 @@
 /** The scenario of a cluster at a retired feature level, shared by a test and a mutant. */
 import { ok, strictEqual } from 'node:assert';
+import { readCheckedFile, writeCheckedFile } from '../../../broker/storage/checked-file.ts';
 import { finalizeIfRetired } from '../../golden/retired-level.ts';
 import { connectClient, createCluster } from './setup.ts';
 
@@ -14,9 +15,25 @@ export async function expectRefusalUntilFinalized(): Promise<void> {
   ok(world.reached.has('node-failed UNSUPPORTED_VERSION'), 'B4.24 a controller ran at level 1');
   controller.kill();
 
+  // The broker is one that last ran at level 1, so its directory is in the old format.
+  const fs = broker.disk.mount(world.time.clock);
+  const identity = await run(
+    readCheckedFile(controller.disk.mount(world.time.clock), '/data/identity'),
+  );
+  const old = { ...identity, format: 2, nodeId: broker.id, storageId: world.random.uuid() };
+  await run(fs.makeDirectory('/data'));
+  await run(writeCheckedFile(fs, { directory: '/data', name: 'identity' }, old));
+  broker.start();
+  await world.time.advance(5_000);
+  strictEqual(
+    await run(fs.stat('/data/logs')),
+    undefined,
+    'B4.24 a broker opened its logs at level 1',
+  );
+
   await run(finalizeIfRetired(controller.storage.mount(world.time.clock), '/data'));
-  for (const node of cluster.nodes) node.start();
-  await world.time.advance(3_000);
+  controller.start();
+  await world.time.advance(5_000);
   strictEqual(controller.failure ?? broker.failure, undefined);
   const { admin } = await run(connectClient(cluster));
   strictEqual((await run(admin.health())).status, 'healthy');
