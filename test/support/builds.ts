@@ -38,6 +38,8 @@ export function previousVersion(): Build | undefined {
   if (!existsSync(command)) return undefined;
   const head = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: checkout, encoding: 'utf8' });
   if (!head.stdout.startsWith(previousCommit)) return undefined;
-  const library = createRequire(command)(join(checkout, 'dist/commonjs/client.cjs')) as unknown;
+  const library = createRequire(command)(
+    join(checkout, 'dist/highwater-client/index.js'),
+  ) as unknown;
   return { root: checkout, command, library: library as Build['library'] };
 }
