@@ -11,6 +11,7 @@ import {
 import { rejectFakeTimers } from '../proto/runtime/node/fake-timers.ts';
 import { nodeClock } from '../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../proto/runtime/node/node-random.ts';
+import { rejectOldNode } from '../proto/runtime/node/node-version.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Client, type ClientOptions, openClient } from './client.ts';
 import { ClientLog } from './client-log.ts';
@@ -76,6 +77,7 @@ export async function connect(options: ConnectOptions): Promise<Client> {
 
 /** Validates the options, and creates the real clock and network of a client. */
 export async function createClientRuntime(options: ConnectOptions): Promise<ClientRuntime> {
+  rejectOldNode();
   rejectFakeTimers();
   const { tls: tlsOption = false } = validateOptions(options, 'connect');
   rejectUnknownOptions(options, optionNames, 'connect');

@@ -15,6 +15,7 @@ import { Network, type NetworkDescription } from '../../proto/model/network.ts';
 import { createNodeConfig } from '../../proto/model/node-settings.ts';
 import { rejectFakeTimers } from '../../proto/runtime/node/fake-timers.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { rejectOldNode } from '../../proto/runtime/node/node-version.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { endOfTick } from '../../proto/runtime/tick.ts';
 import { type RunningNode, startNode } from '../main/node.ts';
@@ -107,6 +108,7 @@ export class Cluster implements AsyncDisposable {
     signal?: AbortSignal,
     warn = (message: string): void => process.emitWarning(message),
   ): Promise<Cluster> {
+    rejectOldNode();
     rejectFakeTimers();
     const { nodes = 1 } = validateOptions(options, 'startCluster');
     rejectUnknownOptions(options, optionNames, 'startCluster');
