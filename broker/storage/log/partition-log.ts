@@ -728,8 +728,13 @@ export class PartitionLog {
     const segments = await this.#files.loadForTruncation(target);
     await this.#writer.flushFiles();
     const isDamaged = this.damage !== undefined;
+    const start = this.logStartOffset;
     // Damage below the target is repaired first. Truncating there would discard intact batches.
-    const end = await findPosition(handles, segments, target, isDamaged, !isDamaged);
+    // If every file below the target is missing, there are none to keep.
+    const end =
+      isDamaged && segments.floor(target) === undefined
+        ? { offset: start, segmentBase: start, position: 0 }
+        : await findPosition(handles, segments, target, isDamaged, !isDamaged);
     if (keepCopy) await this.#files.keepCopy(segments, end);
     else if (end.offset < this.#recoveredEnd && !isDamaged)
       await this.#context.tailQuarantine?.keep(this.key, this.folder, end);

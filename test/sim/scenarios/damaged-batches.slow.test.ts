@@ -394,6 +394,28 @@ describe('records of which no replica has a copy', () => {
     await scene.expectRecords();
   });
 
+  it('leave an empty log after an unclean election, if the first segment is missing', async () => {
+    const scene = await withBatches({ 'segment.bytes': '4096' });
+    for (const node of scene.brokers) node.kill();
+    for (const node of scene.brokers) {
+      // This may be uncommitted, so no replica can be elected cleanly.
+      damagerOf(scene, node)(37);
+      deleteFile(node.disk, filesIn(node.disk, scene.folder('t'))[0] ?? '');
+      node.start();
+    }
+    await scene.time.advance(20_000);
+    await scene.run(
+      scene.client.admin.electLeader({ topic: 't', partition: 0 }, { unclean: true }),
+    );
+    scene.written.get('t')?.splice(0);
+    await scene.expectRepaired();
+    await scene.send('t', record('later'));
+    await scene.expectRepaired();
+    await scene.expectRecords();
+    const leader = scene.brokers.find(({ id }) => id === scene.state('t')?.leader);
+    expect(leader && filesIn(leader.disk, '/data/kept', /./)).toHaveLength(5);
+  });
+
   it("keep the records before them with unclean.recovery=longest, even in a log's first block", async () => {
     const scene = await withBatches({ 'unclean.recovery': 'longest' });
     for (const node of scene.brokers) node.kill();
