@@ -49,7 +49,6 @@ export function damageStored(run: LogRun): StoredDamage | undefined {
         () => `B4.15 lost records are reported: the log ends at ${log.logEndOffset}`,
       );
       run.count('damage reported');
-      await world.run(log.clearDamage());
     },
   };
 }

@@ -42,7 +42,9 @@ export async function crashAndCheck(
     run.count('crash during start');
   }
   await world.start();
+  await truncateAtDamage(run);
   await damage?.checkStart();
+  await clearDamage(run);
   for (const report of world.directory.recovered) {
     run.count(`recovered ${report.verdict}`);
     // Only unflushed writes that reached the disk out of order look like damage.
@@ -67,6 +69,26 @@ export async function crashAndCheck(
   world.powerLoss(random, 'drop');
   await world.start();
   checkAll(run, () => true, 'power lost again');
+}
+
+/** Recovery leaves damage in place if intact batches follow. No replica repairs it here, so cut it off. */
+async function truncateAtDamage(run: LogRun): Promise<void> {
+  for (const partition of run.models.keys()) {
+    const log = run.world.log(partition);
+    const at = log.damage?.at;
+    if (at === undefined || at >= log.logEndOffset) continue;
+    run.count('damage left in place');
+    if (at < log.highWatermark) log.setHighWatermark(at);
+    await run.world.run(log.truncateTo(at, { keepCopy: false }));
+  }
+}
+
+/** As a replica does when it rejoins the ISR. */
+async function clearDamage({ world, models }: LogRun): Promise<void> {
+  for (const partition of models.keys()) {
+    const log = world.log(partition);
+    if (log.damage !== undefined) await world.run(log.clearDamage());
+  }
 }
 
 /** Compares the log with the model: byte for byte, or by key-value table once compacted. */

@@ -38,6 +38,7 @@ export function expectReached(reached: ReadonlyMap<string, number>): void {
     'read inline',
     'misplaced batch found',
     'damage reported',
+    'damage left in place',
     'retained',
     'log reset',
     'crash during shutdown',
