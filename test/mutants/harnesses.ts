@@ -12,6 +12,7 @@ import type * as Group from '../broker/coordinator/group/core/commit-simulation.
 import type * as Failovers from '../broker/coordinator/group/failover-run.ts';
 import type * as Migration from '../broker/coordinator/group/migration-run.ts';
 import type * as Leaderless from '../broker/replication/leader/leaderless-replica.ts';
+import type * as Interrupted from '../broker/storage/interrupted-recovery.ts';
 import type * as Spilling from '../broker/storage/log/spilling-producers.ts';
 import type * as Log from '../broker/storage/randomized/randomized-log-run.ts';
 import type * as VerifiedEnd from '../broker/storage/verified-end.ts';
@@ -230,6 +231,9 @@ export const harnesses: readonly Harness[] = [
       ok(damage, 'S24 a log that lost verified records is not marked as damaged');
     }),
   },
+  scenarioHarness<typeof Interrupted>('storage', 'test/broker/storage/interrupted-recovery.ts', [
+    (module) => module.expectDamageToOutlastCrashes(),
+  ]),
   logHarness('log', { alwaysCorrupts: false }),
   logHarness('log-corruption', { alwaysCorrupts: true }),
   {

@@ -45,6 +45,7 @@ export async function crashAndCheck(
   await truncateAtDamage(run);
   await damage?.checkStart();
   await clearDamage(run);
+  await awaitProducers(run);
   for (const report of world.directory.recovered) {
     run.count(`recovered ${report.verdict}`);
     // Only unflushed writes that reached the disk out of order look like damage.
@@ -68,6 +69,7 @@ export async function crashAndCheck(
   if (random.below(8) > 0) return;
   world.powerLoss(random, 'drop');
   await world.start();
+  await awaitProducers(run);
   checkAll(run, () => true, 'power lost again');
 }
 
@@ -78,6 +80,10 @@ async function truncateAtDamage(run: LogRun): Promise<void> {
     const at = log.damage?.at;
     if (at === undefined || at >= log.logEndOffset) continue;
     run.count('damage left in place');
+    if (at <= log.logStartOffset) {
+      await run.world.run(log.resetTo(log.logStartOffset));
+      continue;
+    }
     if (at < log.highWatermark) log.setHighWatermark(at);
     await run.world.run(log.truncateTo(at, { keepCopy: false }));
   }
@@ -85,10 +91,19 @@ async function truncateAtDamage(run: LogRun): Promise<void> {
 
 /** As a replica does when it rejoins the ISR. */
 async function clearDamage({ world, models }: LogRun): Promise<void> {
-  for (const partition of models.keys()) {
+  for (const [partition, model] of models.entries()) {
     const log = world.log(partition);
-    if (log.damage !== undefined) await world.run(log.clearDamage());
+    if (log.damage === undefined) continue;
+    model.wasDamaged = true;
+    await world.run(log.clearDamage());
   }
+}
+
+/** Recovery saves no producers for a log that holds damage, so later starts may have to replay them. */
+export async function awaitProducers({ world, models }: LogRun): Promise<void> {
+  for (const [partition, { wasDamaged }] of models.entries())
+    if (wasDamaged)
+      await world.time.runUntil(() => world.log(partition).producers !== undefined, 10_000);
 }
 
 /** Compares the log with the model: byte for byte, or by key-value table once compacted. */

@@ -44,6 +44,7 @@ export class LogModel {
   compactedBelow = 0;
   /** Once compaction has started, reads no longer return the original bytes. */
   isCompacted = false;
+  wasDamaged = false;
   /** The target of the truncation in progress, if any. */
   truncatingTo: number | undefined;
   /** The target of the deletion in progress, if any. */

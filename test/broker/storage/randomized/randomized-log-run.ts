@@ -5,7 +5,7 @@ import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { decodeBatches } from '../cleaner/keyed-batches.ts';
 import { keyOf, LogWorld, readWhole, runEvents } from '../log-world.ts';
-import { checkAll, crash, crashWithWrites } from './crash-steps.ts';
+import { awaitProducers, checkAll, crash, crashWithWrites } from './crash-steps.ts';
 import {
   beginCompaction,
   type LogRun,
@@ -271,6 +271,7 @@ export class RandomizedLogRun implements LogRun {
     for (const model of this.models) model.stored = model.end;
     await this.world.start();
     check(this.world.directory.recovered.length === 0, () => 'nothing is recovered');
+    await awaitProducers(this);
     checkAll(this, () => true, 'clean shutdown');
     this.count('clean shutdown');
   }

@@ -6,6 +6,7 @@ import { leaderEpoch } from '../../../../proto/model/offset.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import { allOf, failWith, nth, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { batch } from '../batches.ts';
+import { expectDamageToOutlastCrashes } from '../interrupted-recovery.ts';
 import { LogWorld } from '../log-world.ts';
 import { recoverBelowVerifiedEnd } from '../verified-end.ts';
 
@@ -91,6 +92,12 @@ describe('log recovery', () => {
     expect(world.log().damage).toMatchObject({ at: 3 });
     expect(world.directory.damagedLogs()).toHaveLength(1);
   });
+
+  it(
+    'records the damage before it truncates corrupt bytes',
+    { tags: 'slow' },
+    expectDamageToOutlastCrashes,
+  );
 
   it('does not raise the log start offset when the first and last segments are missing', async () => {
     const world = new LogWorld();
