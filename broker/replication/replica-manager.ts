@@ -265,11 +265,7 @@ export class ReplicaManager {
   }
 
   /** Starts a repair. The intact records are still served. */
-  async #onCorruption(
-    driver: PartitionDriver,
-    damage: FoundDamage,
-    isKnown: boolean,
-  ): Promise<void> {
+  #onCorruption(driver: PartitionDriver, damage: FoundDamage, isKnown: boolean): void {
     const { topicId, partition } = driver;
     if (!isKnown)
       this.#options.logger.error(
@@ -469,7 +465,7 @@ export class ReplicaManager {
     this.#applyMetadata(driver, topic, partition);
   }
 
-  #enqueue(work: () => Promise<unknown>): void {
+  #enqueue(work: () => unknown): void {
     this.#work = this.#work.then(work).then(
       () => undefined,
       (error: unknown) => this.#options.node.fail(error),

@@ -1,6 +1,5 @@
 /** The terms of queue delivery that clients and brokers share. */
 
-import { HighwaterError } from './errors.ts';
 import type { Offset } from './offset.ts';
 
 /** The header with a record's due time, in epoch milliseconds as decimal text. */

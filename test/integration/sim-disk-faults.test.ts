@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { SimNode } from '../sim/cluster/sim-node.ts';
 import { startCluster } from '../sim/scenarios/setup.ts';
-import { flipBit, truncateFile } from '../support/runtime/disk-damage.ts';
+import { truncateFile } from '../support/runtime/disk-damage.ts';
 import { allOf, failWith, onOperation, onPath } from '../support/runtime/disk-faults.ts';
 
 describe('a log that loses its tail while the node runs', () => {

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ReplicaRepair } from '../../../broker/replication/replica-repair.ts';
 import { logName } from '../../../broker/storage/log-key.ts';
-import type { PartitionState } from '../../../proto/generated/highwater/metadata/v1/records.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber, type TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset, partitionEpoch } from '../../../proto/model/offset.ts';

@@ -2,7 +2,6 @@ import { describe, expect, it } from 'vitest';
 import type { ScrubReport } from '../../../../broker/storage/cleaner/log-scrubber.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';

@@ -20,7 +20,6 @@ interface Fixture {
 const secondSegment = `/data/logs/${keyOf(0).topicId}-0/00000000000000000002.log`;
 
 const firstSegment = `/data/logs/${keyOf(0).topicId}-0/00000000000000000000.log`;
-const batchBytes = batch({ baseOffset: 0, count: 10 }).length;
 
 const largePayload = 128 * 1024;
 const twoBatchesBytes = 2.5 * largePayload;

@@ -3,7 +3,6 @@ import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { type FaultPredicate, type FileOperation } from '../../../../proto/virtual/disk-faults.ts';
 import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
-import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,
   failWith,
