@@ -36,7 +36,7 @@ import { ControllerRole } from './controller-role.ts';
 import type { NodeComponents, NodeHttp } from './node-http.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 import { descriptorUsage } from './resource-limits.ts';
-import { addChecksums, openStores, type Stores } from './stores.ts';
+import { addChecksums, openStores, type Stores, type StoresOptions } from './stores.ts';
 
 export interface RunningNode extends NodeComponents {
   /** `host:port` of each listener. `grpc` is empty on a controller-only node. */
@@ -167,17 +167,7 @@ class NodeLifecycle {
     const identity = directory.identity ?? (await this.#joinCluster(directory, signal));
     const endpoint = this.#createEndpoint(identity.storageId, identity.clusterId);
     const time = new ClusterTime(nodeId, runtime);
-    this.#stores = await openStores({
-      directory,
-      shortage: this.#shortage,
-      time,
-      runtime,
-      endpoint,
-      signal,
-      config,
-      findTopic: (topicId) => this.#broker?.image.topics.get(topicId),
-      onFatal: this.#fail,
-    });
+    this.#stores = await this.#openStores({ directory, time, endpoint, signal });
 
     const context = { ...identity, directory, endpoint, time, stores: this.#stores };
     if (roles.includes('controller')) await this.#openController(context);
@@ -291,6 +281,19 @@ class NodeLifecycle {
       timings: { hangUpMs: sessionMs },
     });
     return this.#endpoint;
+  }
+
+  #openStores(
+    parts: Pick<StoresOptions, 'directory' | 'time' | 'endpoint' | 'signal'>,
+  ): Promise<Stores> {
+    return openStores({
+      ...parts,
+      shortage: this.#shortage,
+      runtime: this.#runtime,
+      config: this.#config,
+      findTopic: (topicId) => this.#broker?.image.topics.get(topicId),
+      onFatal: this.#fail,
+    });
   }
 
   async #openController(context: RoleContext): Promise<void> {
