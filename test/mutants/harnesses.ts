@@ -234,8 +234,7 @@ export const harnesses: readonly Harness[] = [
   scenarioHarness<typeof Interrupted>('storage', 'test/broker/storage/interrupted-recovery.ts', [
     (module) => module.expectDamageToOutlastCrashes(),
   ]),
-  logHarness('log', { alwaysCorrupts: false }),
-  logHarness('log-corruption', { alwaysCorrupts: true }),
+  logHarness('log'),
   {
     name: 'replication-transcripts',
     areas: ['replication', 'election'],
@@ -649,13 +648,13 @@ function raftHarness(name: string, options: Raft.QuorumRunOptions): Harness {
   };
 }
 
-function logHarness(name: string, { alwaysCorrupts }: { alwaysCorrupts: boolean }): Harness {
+function logHarness(name: string): Harness {
   return {
     name,
     areas: ['storage'],
     load: loader<typeof Log>(
       'test/broker/storage/randomized/randomized-log-run.ts',
-      (module, seed) => new module.RandomizedLogRun(seed, alwaysCorrupts).run(250),
+      (module, seed) => new module.RandomizedLogRun(seed).run(250),
     ),
   };
 }

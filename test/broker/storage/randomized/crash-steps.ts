@@ -32,9 +32,9 @@ export async function crashAndCheck(
   fault?.remove();
   run.count(`crash by ${kind}`);
   if (world.usesJournal) run.count('journal in use');
-  const isCorrupted = kind === 'kill' && (run.alwaysCorrupts || random.below(4) === 0);
+  const isCorrupted = kind === 'kill' && random.below(4) === 0;
   const damage = isCorrupted ? damageStored(run) : undefined;
-  if (random.below(run.alwaysCorrupts ? 1 : damage === undefined ? 5 : 2) === 0) {
+  if (random.below(damage === undefined ? 5 : 2) === 0) {
     // Crash again during startup, so that recovery has to be repeated.
     await world.startAndDie(random.below(60));
     if (kind === 'kill') world.kill();

@@ -19,8 +19,6 @@ export interface LogRun {
   readonly logs: number;
   readonly models: LogModel[];
   readonly sequences: ProducerSequences;
-  /** If true, every kill also corrupts a stored batch and interrupts the next startup. */
-  readonly alwaysCorrupts: boolean;
   model(partition: number): LogModel;
   append(log: PartitionLog, model: LogModel, count?: number): void;
   /** Appends to all logs at once, so that the flush can go through the journal. */

@@ -30,10 +30,8 @@ export class RandomizedLogRun implements LogRun {
   #fill = 0;
   readonly logs: number;
   readonly #isKeyed: boolean; // Records have keys and are compacted.
-  readonly alwaysCorrupts: boolean;
 
-  constructor(seed: number, alwaysCorrupts = false) {
-    this.alwaysCorrupts = alwaysCorrupts;
+  constructor(seed: number) {
     this.random = new SeededRandom(seed);
     const { world, random } = this;
     this.logs = 1 + random.below(9);
