@@ -1,5 +1,6 @@
-import { describe, expect, it } from 'vitest';
+import { assert, describe, expect, it } from 'vitest';
 import { layout } from '../../../proto/records/batch-layout.ts';
+import { batch } from '../../broker/storage/batches.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { contentOf, deleteFile, filesIn } from '../damage/log-files.ts';
 import {
@@ -424,5 +425,26 @@ describe('records of which no replica has a copy', () => {
     scene.written.get('t')?.splice(2);
     await scene.expectRepaired();
     await scene.expectRecords();
+  });
+});
+
+describe('a torn batch whose record holds a valid batch of the next offset', () => {
+  it.for(['leader', 'follower'])('does not put that batch into the log of a %s', async (role) => {
+    const scene = await withBatches();
+    const { leader, leaderEpoch: epoch = 0 } = scene.state('t') ?? {};
+    const [first, second] = scene.brokers;
+    const node = (first.id === leader) === (role === 'leader') ? first : second;
+    const value = Buffer.concat([batch({ baseOffset: 41, epoch }), Buffer.alloc(300)]);
+    await scene.run(scene.client.producer().send({ topic: 't', value }));
+    node.kill();
+    const [torn] = scene.batches(node, 't').slice(-1);
+    assert(torn !== undefined && (node.id === leader) === (role === 'leader'));
+    truncateFile(node.disk, torn.path, torn.header.at + torn.header.byteLength - 200);
+    for (const at of [41, 42]) await scene.send('t', record(at));
+    node.start();
+    await scene.expectRepaired();
+    expect(scene.world.reached.has('log-damaged')).toBe(true);
+    const logs = scene.brokers.map((each) => scene.batches(each, 't').map(({ bytes }) => bytes));
+    expect(logs).toEqual([logs[1], logs[2], logs[0]]);
   });
 });
