@@ -320,6 +320,7 @@ export const harnesses: readonly Harness[] = [
     (module) => module.expectForeignBlockSpliced(),
     (module) => module.expectBatchAfterForeignBlockKept(),
     (module) => module.expectPartlyCommittedTailRestored(),
+    (module) => module.expectBatchInTornRecordDropped('follower', [[41, 42]]),
   ]),
   {
     name: 'lost-logs',

@@ -162,8 +162,8 @@ export class RepairAttempt {
   }
 
   /**
-   * Whether the leader lacks the end of the range's segment, so that no replacement can succeed. That
-   * end may be uncommitted, or be misplaced batches that recovery took for the rest of the log.
+   * Whether the leader has no batch that ends where the range's segment does, so that no replacement can
+   * succeed. That end may be uncommitted, or be stray batches that recovery took for the rest of the log.
    */
   async #leadsNowhere({ segment }: DamagedRange): Promise<boolean> {
     const { leader, nodes } = this.#peers;
@@ -171,8 +171,9 @@ export class RepairAttempt {
     if (source === undefined || !this.#log.awaitsBatches) return false;
     const from = offset(Math.max(0, segment.endOffset - 1));
     const replies = new Map<NodeId, CopyReply>();
-    await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
-    return replies.get(source)?.status === 'absent';
+    const last = await this.#fetch(source, { from, to: offset(from + 1) }, 1, replies);
+    if (last === undefined) return replies.get(source)?.status === 'absent';
+    return !last.isDoubtful && trimCopy(last, last.from, segment.endOffset) === undefined;
   }
 
   /** Returns what is left of the range. Batches of another log that precede it are repaired with it. */

@@ -263,4 +263,11 @@ export const batchRepairMutants: readonly Mutant[] = [
     'await this.#endsUncommitted(range)',
     'false',
   ),
+  mutant(
+    'await-replacement-of-stray-end',
+    "A follower waits for a replacement that would have to end inside one of the leader's batches.",
+    'broker/replication/repair/repair-attempt.ts',
+    'trimCopy(last, last.from, segment.endOffset) === undefined',
+    'false',
+  ),
 ];

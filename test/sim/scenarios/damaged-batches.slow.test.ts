@@ -8,6 +8,7 @@ import {
   expectAbortsOfMissingSegmentKept,
   expectBatchAfterForeignBlockKept,
   expectBatchAfterWrongEpochKept,
+  expectBatchInTornRecordDropped,
   expectBatchOfNewEpochKept,
   expectDamagedSequenceIgnored,
   expectElectionAwaitsOutsider,
@@ -429,22 +430,15 @@ describe('records of which no replica has a copy', () => {
 });
 
 describe('a torn batch whose record holds a valid batch of the next offset', () => {
-  it.for(['leader', 'follower'])('does not put that batch into the log of a %s', async (role) => {
-    const scene = await withBatches();
-    const { leader, leaderEpoch: epoch = 0 } = scene.state('t') ?? {};
-    const [first, second] = scene.brokers;
-    const node = (first.id === leader) === (role === 'leader') ? first : second;
-    const value = Buffer.concat([batch({ baseOffset: 41, epoch }), Buffer.alloc(300)]);
-    await scene.run(scene.client.producer().send({ topic: 't', value }));
-    node.kill();
-    const [torn] = scene.batches(node, 't').slice(-1);
-    assert(torn !== undefined && (node.id === leader) === (role === 'leader'));
-    truncateFile(node.disk, torn.path, torn.header.at + torn.header.byteLength - 200);
-    for (const at of [41, 42]) await scene.send('t', record(at));
-    node.start();
-    await scene.expectRepaired();
-    expect(scene.world.reached.has('log-damaged')).toBe(true);
-    const logs = scene.brokers.map((each) => scene.batches(each, 't').map(({ bytes }) => bytes));
-    expect(logs).toEqual([logs[1], logs[2], logs[0]]);
-  });
+  it.for([
+    { role: 'leader', batches: [[41], [42]] },
+    { role: 'follower', batches: [[41], [42]] },
+    { role: 'leader', batches: [[41, 42]] },
+    { role: 'follower', batches: [[41, 42]] },
+  ] as const)(
+    'is discarded by a $role, if the real batches hold $batches',
+    async ({ role, batches }) => {
+      await expectBatchInTornRecordDropped(role, batches);
+    },
+  );
 });

@@ -2,6 +2,7 @@
 import { deepStrictEqual, ok, rejects, strictEqual } from 'node:assert';
 import { offset } from '../../../proto/model/offset.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
+import { batch } from '../../broker/storage/batches.ts';
 import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
 import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
@@ -639,4 +640,30 @@ export async function expectSurplusBytesRemoved(): Promise<void> {
   const [path = ''] = filesIn(node.disk, scene.folder('t'));
   node.disk.replaceContent(path, Buffer.concat([contentOf(node.disk, path), Buffer.alloc(50, 7)]));
   await expectRecovery(scene);
+}
+
+/**
+ * A replica's last batch is torn, and its record holds a valid batch of offset 41, which recovery takes
+ * for the end of the log. The other replicas then store `batches`, each given by its offsets.
+ */
+export async function expectBatchInTornRecordDropped(
+  role: 'leader' | 'follower',
+  batches: readonly (readonly number[])[],
+): Promise<void> {
+  const scene = await withBatches();
+  const { leader, leaderEpoch: epoch = 0 } = scene.state('t') ?? {};
+  const [first, second] = scene.brokers;
+  const node = (first.id === leader) === (role === 'leader') ? first : second;
+  const value = Buffer.concat([batch({ baseOffset: 41, epoch }), Buffer.alloc(300)]);
+  await scene.run(scene.client.producer().send({ topic: 't', value }));
+  node.kill();
+  const [torn] = scene.batches(node, 't').slice(-1);
+  ok(torn !== undefined && (node.id === leader) === (role === 'leader'));
+  truncateFile(node.disk, torn.path, torn.header.at + torn.header.byteLength - 200);
+  for (const offsets of batches) await scene.send('t', ...offsets.map((at) => record(at)));
+  node.start();
+  await scene.expectRepaired();
+  ok(scene.world.reached.has('log-damaged'));
+  const logs = scene.brokers.map((each) => scene.batches(each, 't').map(({ bytes }) => bytes));
+  deepStrictEqual(logs, [logs[1], logs[2], logs[0]]);
 }
