@@ -1,47 +1,59 @@
-/** Assembles the web console's data sources: the live feed and the pool of cluster clients. */
+/** Starts a node's web console: its live feed, its pool of cluster clients and its routes. */
 
-import type { Client } from '../../client/index.ts';
+import { openClient } from '../../client/client.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
-import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';
+import { withHeaders } from '../../proto/rpc/channel-headers.ts';
+import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
+import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import {
+  parseBasicCredentials,
+  parseBearerToken,
+} from '../../proto/security/authorization-header.ts';
 import { ControllerLinks } from '../cluster/controller-links.ts';
-import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
+import { serveConsole } from '../listeners/http/console-routes.ts';
+import type { ConsoleHost, StartConsole } from '../main/node-http.ts';
+import type { NodeRuntime } from '../main/node-runtime.ts';
 import type { ClusterStatus, NodeView } from '../metrics/node-view.ts';
-import type { Certificates, NodeCertificates } from '../security/certificates.ts';
+import { onBehalfOfHeader } from '../security/authenticator.ts';
+import { type Certificates, internalClientTls } from '../security/certificates.ts';
+import { anonymousToken } from '../security/token-authenticator.ts';
+import { consoleAccess } from './access.ts';
 import { ClientPool, type ConsoleUser } from './client-pool.ts';
 import { EventFollower } from './event-follower.ts';
 import { LiveFeed } from './live-feed.ts';
-import { PeerTelemetry, readLocalTelemetry } from './telemetry.ts';
-
-export interface ConsoleBackendOptions {
-  readonly node: NodeView;
-  readonly endpoint: LinkEndpoint;
-  readonly logger: Logger;
-  readonly certificates: NodeCertificates | undefined;
-  /** The configured voters, used until the metadata lists the real ones. */
-  readonly quorum: readonly PeerAddress[];
-  /** The address of this node's console, for links from other nodes. Empty if it is disabled. */
-  readonly address: string;
-  connect(
-    brokers: readonly string[],
-    user?: ConsoleUser,
-    certificates?: Certificates,
-  ): Promise<Client>;
-}
-
-export interface ConsoleBackend {
-  readonly feed: LiveFeed;
-  readonly telemetry: PeerTelemetry;
-  readonly clients: ClientPool;
-  close(): Promise<void>;
-}
 
 /** The controller's long poll of a second, and one round trip. */
 const readEventsTimeoutMs = 2_000;
 
-export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBackend {
-  const { node, endpoint, logger, certificates, quorum, address } = options;
+/** Pass this to `startNode`. */
+export const startConsole: StartConsole = (host) => {
+  const { server, node, config, runtime, access } = host;
+  const { clock, logger, certificates, inspectionWorker } = runtime;
+  const { feed, close: closeFeed } = openFeed(host, config.quorum, logger);
+  const connect = consoleClientFactory(runtime, config.allowsPlaintextPasswords);
+  const clients = new ClientPool({
+    clock,
+    certificates,
+    connect: (user, current) => connect(bootstrapBrokers(node), user, current),
+  });
+  serveConsole(server, { feed, clients, config, clock, access, inspectionWorker });
+  return {
+    isEnabled: consoleAccess(config).kind === 'on',
+    close() {
+      closeFeed();
+      return clients.close();
+    },
+  };
+};
+
+/** `quorum` has the configured voters, which stand in until the metadata lists the real ones. */
+export function openFeed(
+  { node, telemetry, endpoint }: Pick<ConsoleHost, 'node' | 'telemetry' | 'endpoint'>,
+  quorum: readonly PeerAddress[],
+  logger: Logger,
+): { readonly feed: LiveFeed; readonly close: () => void } {
   const { nodeId, clock } = node;
   const links = new ControllerLinks({
     endpoint,
@@ -50,15 +62,6 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
     logger,
     onDown: () => undefined,
     onActive: () => undefined,
-  });
-  const readLocal = () => readLocalTelemetry(node, address);
-  const telemetry = new PeerTelemetry({
-    nodeId,
-    endpoint,
-    clock,
-    logger,
-    readLocal,
-    lagMeter: new ConsumerLagMeter(node),
   });
   const events = new EventFollower({
     activeController: () => node.cluster().controller,
@@ -77,21 +80,11 @@ export function createConsoleBackend(options: ConsoleBackendOptions): ConsoleBac
   // Also notices an outage while no console is open.
   node.watchImages(view);
   const feed = new LiveFeed({ nodeId, clock, telemetry, events, view });
-  const clients = new ClientPool({
-    clock,
-    certificates,
-    connect: (user, current) => options.connect(bootstrapBrokers(node), user, current),
-  });
-  return {
-    feed,
-    telemetry,
-    clients,
-    close() {
-      links.close();
-      feed.close();
-      return clients.close();
-    },
+  const close = (): void => {
+    links.close();
+    feed.close();
   };
+  return { feed, close };
 }
 
 /** The addresses of all unfenced brokers, this node first. */
@@ -100,4 +93,40 @@ function bootstrapBrokers(node: NodeView): string[] {
     .filter(({ state }) => state !== 'fenced')
     .sort((a, b) => Number(b.nodeId === node.nodeId) - Number(a.nodeId === node.nodeId))
     .map(formatHostPort);
+}
+
+/** Returns a function that connects to the node's own cluster, on behalf of one of the console's users. */
+export function consoleClientFactory(
+  { clock, random }: Pick<NodeRuntime, 'clock' | 'random'>,
+  allowPlaintextPassword = false,
+) {
+  return (brokers: readonly string[], user?: ConsoleUser, certificates?: Certificates) => {
+    const tls = certificates && { tls: () => internalClientTls(certificates) };
+    const authorization = user?.authorization;
+    const headers = user === undefined ? {} : { [onBehalfOfHeader]: user.host };
+    const connector = new GrpcConnector({ clock, ...tls });
+    return openClient(
+      {
+        clock,
+        random,
+        measuredRoundTripMs: (address) => connector.roundTrips.msTo(address),
+        isEncrypted: tls !== undefined,
+        connector: {
+          connect: (address, purpose) =>
+            withHeaders(connector.connect(address, purpose), () => headers),
+        },
+      },
+      {
+        brokers,
+        clientId: 'console',
+        // Has room for a first call to a broker that is 600 ms away.
+        connectTimeoutMs: 3_000,
+        allowPlaintextPassword,
+        // If only this node lacks a tokens file, its users must not get the node's own roles.
+        ...(parseBasicCredentials(authorization) ?? {
+          token: parseBearerToken(authorization) ?? anonymousToken,
+        }),
+      },
+    );
+  };
 }

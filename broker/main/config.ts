@@ -4,10 +4,22 @@
  */
 
 import { existsSync, readFileSync } from 'node:fs';
-import { type CommandContext, UsageError } from '../../client/cli/command.ts';
 import { formatHostPort, isWildcardAddress } from '../../proto/model/host-port.ts';
 import { type NodeConfig, nodeFlags, parseNodeConfig } from '../../proto/model/node-settings.ts';
 import { tuningVariable } from './v8-tuning.ts';
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+export interface ConfigSources {
+  /** Returns the value of a command-line flag. */
+  option(name: string): string | undefined;
+  readonly environment: Environment;
+}
+
+/** The settings are invalid, so a restart with the same ones would fail again. */
+export class ConfigError extends Error {
+  override readonly name = 'ConfigError';
+}
 
 const prefix = 'HIGHWATER_';
 /** Variables that configure the CLI and are not node settings. */
@@ -31,30 +43,30 @@ const cliVariables = new Set([
 const serviceVariable =
   /_SERVICE_(HOST|PORT(_\w+)?)=|_PORT_\d+_[A-Z]+_(PROTO|PORT|ADDR)=|_PORT(_\d+_[A-Z]+)?=[a-z]+:\/\//;
 
-/** Throws a UsageError that lists all invalid settings. */
-export function loadConfig(context: CommandContext): NodeConfig {
-  return parseSettings(loadSettings(context));
+/** Throws a ConfigError that lists all invalid settings. */
+export function loadConfig(sources: ConfigSources): NodeConfig {
+  return parseSettings(loadSettings(sources));
 }
 
 /** Collects the settings that were given explicitly, without validating them. */
-export function loadSettings(context: CommandContext): ReadonlyMap<string, string> {
+export function loadSettings(sources: ConfigSources): ReadonlyMap<string, string> {
   const values = new Map<string, string>();
-  const file = context.option('config') ?? context.environment['HIGHWATER_CONFIG'];
+  const file = sources.option('config') ?? sources.environment['HIGHWATER_CONFIG'];
   if (file !== undefined) overlay(values, fromFile(file));
   else if (existsSync('highwater.json')) overlay(values, fromFile('highwater.json'));
-  overlay(values, fromEnvironment(context.environment));
+  overlay(values, fromEnvironment(sources.environment));
   for (const setting of nodeFlags) {
-    const value = context.option(setting.name);
+    const value = sources.option(setting.name);
     if (value !== undefined) values.set(setting.name, value);
   }
   return values;
 }
 
-/** Applies the defaults. Throws a UsageError that lists all invalid settings. */
+/** Applies the defaults. Throws a ConfigError that lists all invalid settings. */
 export function parseSettings(values: ReadonlyMap<string, string>): NodeConfig {
   const parsed = parseNodeConfig(values);
   const errors = 'errors' in parsed ? parsed.errors : checkAdvertisedAddresses(parsed.config);
-  if ('errors' in parsed || errors.length > 0) throw new UsageError(errors.join('\n'));
+  if ('errors' in parsed || errors.length > 0) throw new ConfigError(errors.join('\n'));
   return parsed.config;
 }
 
@@ -92,12 +104,12 @@ function fromFile(path: string): ReadonlyMap<string, string> {
     const reason = caught instanceof Error ? caught.message : String(caught);
     // V8 quotes the text around a syntax error, which may be the super-user's password.
     const quotesFile = caught instanceof SyntaxError && reason.includes('"');
-    throw new UsageError(
+    throw new ConfigError(
       `cannot read the configuration ${path}: ${quotesFile ? 'it is not valid JSON; check that text values are in double quotes' : reason}`,
     );
   }
   if (typeof parsed !== 'object' || parsed === null || Array.isArray(parsed)) {
-    throw new UsageError(`the configuration ${path} must be a JSON object of settings`);
+    throw new ConfigError(`the configuration ${path} must be a JSON object of settings`);
   }
   return new Map(
     Object.entries(parsed).map(([name, value]) => [name, scalarText(path, name, value)]),
@@ -107,15 +119,15 @@ function fromFile(path: string): ReadonlyMap<string, string> {
 function scalarText(path: string, name: string, value: unknown): string {
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean')
     return String(value);
-  throw new UsageError(
+  throw new ConfigError(
     `invalid setting ${name} in ${path}: expected a string, a number or a boolean`,
   );
 }
 
-function fromEnvironment(environment: CommandContext['environment']): ReadonlyMap<string, string> {
+function fromEnvironment(environment: Environment): ReadonlyMap<string, string> {
   const tuning = environment[tuningVariable] || 'on';
   if (tuning !== 'on' && tuning !== 'off')
-    throw new UsageError(`invalid value "${tuning}" for ${tuningVariable}; expected on or off`);
+    throw new ConfigError(`invalid value "${tuning}" for ${tuningVariable}; expected on or off`);
   const found = new Map<string, string>();
   for (const [key, value] of Object.entries(environment)) {
     if (value === undefined || !key.startsWith(prefix) || cliVariables.has(key)) continue;

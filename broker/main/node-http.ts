@@ -1,22 +1,13 @@
-/** Wires a node's HTTP listener to its health checks, metrics and web console. */
+/** Wires a node's HTTP listener to its health checks, its metrics and, if it is given one, a web console. */
 
-import { openClient } from '../../client/client.ts';
 import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { LimitUsage } from '../../proto/model/limit-usage.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
-import { withHeaders } from '../../proto/rpc/channel-headers.ts';
-import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
-import {
-  parseBasicCredentials,
-  parseBearerToken,
-} from '../../proto/security/authorization-header.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';
-import type { ConsoleUser } from '../console/client-pool.ts';
-import { type ConsoleBackend, createConsoleBackend } from '../console/console-backend.ts';
-import { consoleAccess, fixedMetricsView, metricsAccessCheck } from '../listeners/http/access.ts';
-import { serveConsole } from '../listeners/http/console-routes.ts';
+import { PeerTelemetry, readLocalTelemetry } from '../console/telemetry.ts';
+import { fixedMetricsView, metricsAccessCheck } from '../listeners/http/access.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
 import {
   coalesceScrapes,
@@ -25,15 +16,32 @@ import {
   serveHealth,
   serveMetrics,
 } from '../listeners/http/monitoring-routes.ts';
+import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import { nodeMetrics } from '../metrics/node-metrics.ts';
-import { createNodeView } from '../metrics/node-view.ts';
+import { createNodeView, type NodeView } from '../metrics/node-view.ts';
 import type { AccessControl } from '../security/access-control.ts';
-import { onBehalfOfHeader } from '../security/authenticator.ts';
-import { type Certificates, internalClientTls, usesHttps } from '../security/certificates.ts';
-import { anonymousToken } from '../security/token-authenticator.ts';
+import { usesHttps } from '../security/certificates.ts';
 import type { BrokerRole } from './broker-role.ts';
 import type { ControllerRole } from './controller-role.ts';
 import type { NodeRuntime } from './node-runtime.ts';
+
+/** The parts of a node that its web console may use. */
+export interface ConsoleHost {
+  readonly server: HttpServer;
+  readonly node: NodeView;
+  readonly telemetry: PeerTelemetry;
+  readonly config: NodeConfig;
+  readonly runtime: NodeRuntime;
+  readonly endpoint: LinkEndpoint;
+  readonly access: AccessControl;
+}
+
+/** Adds the routes of a web console. The console uses the client, which the server does not import. */
+export type StartConsole = (host: ConsoleHost) => {
+  /** False if the node's settings turn the console off. Its routes then only say so. */
+  readonly isEnabled: boolean;
+  close(): Promise<void>;
+};
 
 export interface NodeComponents {
   readonly nodeId: NodeId;
@@ -55,11 +63,13 @@ export class NodeHttp {
   /** `host:port` as bound. */
   readonly address: string;
   readonly #server: HttpServer;
-  #console: ConsoleBackend | undefined;
+  readonly #startConsole: StartConsole | undefined;
+  #console: ReturnType<StartConsole> | undefined;
   #renderMetrics: ReturnType<typeof coalesceScrapes> | undefined;
 
-  private constructor(server: HttpServer, address: string) {
+  private constructor(server: HttpServer, address: string, startConsole?: StartConsole) {
     this.#server = server;
+    this.#startConsole = startConsole;
     this.address = address;
   }
 
@@ -68,33 +78,34 @@ export class NodeHttp {
     { httpListen }: NodeConfig,
     runtime: NodeRuntime,
     readiness: NodeReadiness,
+    startConsole: StartConsole | undefined,
   ): Promise<NodeHttp> {
     const server = runtime.createHttpServer();
     serveHealth(server, readiness);
     const port = await server.listen(httpListen.host, httpListen.port);
-    return new NodeHttp(server, formatHostPort({ host: httpListen.host, port }));
+    return new NodeHttp(server, formatHostPort({ host: httpListen.host, port }), startConsole);
   }
 
   /** Adds the metrics and console routes, once the roles exist. */
   serve(options: NodeHttpOptions): Scrape {
     const { config, runtime, endpoint, access } = options;
-    const { clock, logger, certificates, inspectionWorker } = runtime;
+    const { clock, logger, certificates } = runtime;
     const node = createNodeView({ ...options, clock, certificates, audit: access.audit });
     const address = usesHttps(config) ? `https://${this.address}` : this.address;
-    this.#console = createConsoleBackend({
-      node,
+    const telemetry = new PeerTelemetry({
+      nodeId: node.nodeId,
       endpoint,
+      clock,
       logger,
-      certificates,
-      quorum: config.quorum,
-      address: consoleAccess(config).kind === 'on' ? address : '',
-      connect: consoleClientFactory(runtime, config.allowsPlaintextPasswords),
+      readLocal: () => readLocalTelemetry(node, this.#console?.isEnabled ? address : ''),
+      lagMeter: new ConsumerLagMeter(node),
     });
-    const metrics = nodeMetrics(node, this.#console.telemetry);
+    const metrics = nodeMetrics(node, telemetry);
     this.#renderMetrics = coalesceScrapes(metrics, clock);
     const scrape = createScrape(metrics, clock, metricsAccessCheck(config, access));
     serveMetrics(this.#server, scrape);
-    serveConsole(this.#server, { ...this.#console, config, clock, access, inspectionWorker });
+    const host = { server: this.#server, node, telemetry, config, runtime, endpoint, access };
+    this.#console = this.#startConsole?.(host);
     return scrape;
   }
 
@@ -107,40 +118,4 @@ export class NodeHttp {
     await this.#console?.close();
     await this.#server.close();
   }
-}
-
-/** Supplies the web console with real clients, which it cannot import itself. */
-export function consoleClientFactory(
-  { clock, random }: Pick<NodeRuntime, 'clock' | 'random'>,
-  allowPlaintextPassword = false,
-) {
-  return (brokers: readonly string[], user?: ConsoleUser, certificates?: Certificates) => {
-    const tls = certificates && { tls: () => internalClientTls(certificates) };
-    const authorization = user?.authorization;
-    const headers = user === undefined ? {} : { [onBehalfOfHeader]: user.host };
-    const connector = new GrpcConnector({ clock, ...tls });
-    return openClient(
-      {
-        clock,
-        random,
-        measuredRoundTripMs: (address) => connector.roundTrips.msTo(address),
-        isEncrypted: tls !== undefined,
-        connector: {
-          connect: (address, purpose) =>
-            withHeaders(connector.connect(address, purpose), () => headers),
-        },
-      },
-      {
-        brokers,
-        clientId: 'console',
-        // Has room for a first call to a broker that is 600 ms away.
-        connectTimeoutMs: 3_000,
-        allowPlaintextPassword,
-        // If only this node lacks a tokens file, its users must not get the node's own roles.
-        ...(parseBasicCredentials(authorization) ?? {
-          token: parseBearerToken(authorization) ?? anonymousToken,
-        }),
-      },
-    );
-  };
 }

@@ -4,23 +4,24 @@ import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { createAccessControl } from '../security/access-setup.ts';
 import { type RunningNode, startLifecycle } from './lifecycle.ts';
-import { NodeHttp } from './node-http.ts';
+import { NodeHttp, type StartConsole } from './node-http.ts';
 import type { NodeRuntime } from './node-runtime.ts';
 
 export type { RunningNode };
 
 /**
  * Resolves once the node is listening, which may be before it is ready. `signal` cancels the wait
- * for a cluster, but not log recovery.
+ * for a cluster, but not log recovery. Without `startConsole`, the node has no web console.
  */
 export function startNode(
   config: NodeConfig,
   runtime: NodeRuntime,
   signal: AbortSignal,
+  startConsole?: StartConsole,
 ): Promise<RunningNode> {
   return startLifecycle(config, runtime, signal, {
     createAccessControl: (cluster) => createAccessControl(config, runtime, cluster),
-    listenHttp: (readiness) => NodeHttp.listen(config, runtime, readiness),
+    listenHttp: (readiness) => NodeHttp.listen(config, runtime, readiness, startConsole),
     serveKafka(server, api, access, policyOf) {
       const listener = new KafkaListener({
         router: createKafkaRouter(api, runtime.fetchSessionBytes),

@@ -38,6 +38,8 @@ export type {
   NetworkPreset,
 } from '../../proto/model/network.ts';
 
+import { startConsole } from '../console/console-backend.ts';
+
 export interface ClusterOptions {
   /**
    * Number of nodes, each both a broker and a controller.
@@ -323,7 +325,7 @@ export class Cluster implements AsyncDisposable {
       ...this.#options.settings,
     });
     const { runtime, faults } = createFaultyRuntime(config, this.network);
-    const running = await startNode(config, runtime, this.#stop.signal);
+    const running = await startNode(config, runtime, this.#stop.signal, startConsole);
     this.#nodes.set(node.id, { node: running, faults, outages: new Set(), slowedMs: 0 });
     void running.failed.then((cause) =>
       this.#enqueue(node.id, () => this.#onNodeFailed(running, cause)),

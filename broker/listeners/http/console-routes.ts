@@ -8,6 +8,13 @@ import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { slotOf } from '../../../proto/runtime/node/connection-limits.ts';
+import {
+  certificateRefusal,
+  checkConsoleRequest,
+  consoleAccess,
+  readOnlyReason,
+  requireSameOrigin,
+} from '../../console/access.ts';
 import type { ClientPool } from '../../console/client-pool.ts';
 import { createGroupsReader, readGroups } from '../../console/group-pages.ts';
 import type { LiveFeed, Viewer } from '../../console/live-feed.ts';
@@ -24,14 +31,7 @@ import {
   BatchInspector,
   type InspectionWorker,
 } from '../../storage/compression/batch-inspector.ts';
-import {
-  certificateRefusal,
-  checkConsoleRequest,
-  consoleAccess,
-  httpCredentials,
-  readOnlyReason,
-  requireSameOrigin,
-} from './access.ts';
+import { httpCredentials } from './access.ts';
 import {
   actionsPath,
   type HttpHandler,

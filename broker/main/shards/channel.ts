@@ -4,11 +4,11 @@
  * (see `cli.ts`), so it cannot outlive its supervisor.
  */
 import type { ChildProcess } from 'node:child_process';
-import type { CommandContext } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { HttpCaller } from '../../listeners/http/access.ts';
 import type { ScrapeResult } from '../../listeners/http/monitoring-routes.ts';
+import type { Environment } from '../config.ts';
 import type { RunningNode } from '../node.ts';
 
 /** Carries a shard's settings, since a command line would show passwords to other users. */
@@ -18,8 +18,6 @@ const maxPendingScrapes = 32;
 /** Below the usual timeouts of probes (1 s) and scrapers (10 s), so that they learn the reason. */
 const readinessTimeoutMs = 900;
 const scrapeTimeoutMs = 5_000;
-
-type Environment = CommandContext['environment'];
 
 type Query =
   | { readonly kind: 'readiness' }

@@ -6,12 +6,11 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { UsageError } from '../../../client/cli/command.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeConfig, parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import { readIdentity } from '../../storage/data-directory.ts';
-import { parseSettings } from '../config.ts';
+import { ConfigError, parseSettings } from '../config.ts';
 
 type Settings = ReadonlyMap<string, string>;
 
@@ -26,16 +25,16 @@ const idsPerNode = 1_000;
 const boundSettings = ['listen', 'listeners', 'peer-listen'];
 const advertisedSettings = boundSettings.map((name) => `advertised-${name}`);
 
-/** Throws a UsageError if the settings cannot be divided among the shards. */
+/** Throws a ConfigError if the settings cannot be divided among the shards. */
 export function planShards(settings: Settings): ShardPlan[] {
   const config = parseSettings(settings);
   if (!config.roles.includes('broker'))
-    throw new UsageError('shards requires the broker role; remove it from a controller-only node');
+    throw new ConfigError('shards requires the broker role; remove it from a controller-only node');
   const plans = Array.from({ length: config.shards }, (_, index) => {
     const derived = shardSettings(settings, config, index);
     const parsed = parseNodeConfig(derived);
     if ('config' in parsed) return { settings: derived, config: parsed.config };
-    throw new UsageError(
+    throw new ConfigError(
       `cannot run ${config.shards} shards, because shard ${index} would get invalid settings: ${parsed.errors.join('; ')}`,
     );
   });
@@ -83,7 +82,7 @@ function rejectPortConflicts({ httpListen }: NodeConfig, plans: readonly ShardPl
       for (const address of settings.get(name)?.match(/[^,@]+:[1-9]\d*(?=,|$)/g) ?? []) {
         const owner = `${name} of shard ${index}`;
         if (owners.has(address))
-          throw new UsageError(
+          throw new ConfigError(
             `${owner} and ${owners.get(address)} would both be ${address}. Each shard adds ${portsPerShard} to every port, so choose ports with different last digits.`,
           );
         owners.set(address, owner);
@@ -92,7 +91,7 @@ function rejectPortConflicts({ httpListen }: NodeConfig, plans: readonly ShardPl
   }
 }
 
-/** Throws a UsageError if the data directory holds shards that this configuration would not run. */
+/** Throws a ConfigError if the data directory holds shards that this configuration would not run. */
 export async function rejectOrphanedShards(
   fs: FileSystem,
   { dataDirectory, shards }: NodeConfig,
@@ -108,7 +107,7 @@ export async function rejectOrphanedShards(
   }
   if (orphans.length === 0) return;
   const needed = Math.max(...orphans.map(({ index }) => index)) + 1;
-  throw new UsageError(
+  throw new ConfigError(
     [
       `${dataDirectory} holds the data of ${needed} shards, but shards is ${shards}. To run fewer:`,
       `1. Start with --shards ${needed}.`,

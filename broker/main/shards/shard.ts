@@ -1,12 +1,12 @@
 /** Keeps the process of one shard running. */
 import { type ChildProcess, fork } from 'node:child_process';
-import { type CommandContext, exitCodes } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { Backoff } from '../../../proto/runtime/backoff.ts';
 import type { Timer } from '../../../proto/runtime/clock.ts';
 import type { HttpCaller } from '../../listeners/http/access.ts';
 import type { ScrapeResult } from '../../listeners/http/monitoring-routes.ts';
+import type { Environment } from '../config.ts';
 import type { RunningNode } from '../node.ts';
 import type { NodeRuntime } from '../node-runtime.ts';
 import { ShardChannel, type StartFailure, shardEnvironment } from './channel.ts';
@@ -32,7 +32,7 @@ export class Shard {
    */
   readonly started: Promise<Addresses | undefined>;
   readonly #runtime: NodeRuntime;
-  readonly #environment: CommandContext['environment'];
+  readonly #environment: Environment;
   readonly #backoff = new Backoff(restartBackoff);
   readonly #firstStart = Promise.withResolvers<Addresses | undefined>();
   #child: ChildProcess | undefined;
@@ -45,11 +45,7 @@ export class Shard {
   #restarts = 0;
   #isStopping = false;
 
-  constructor(
-    { config, settings }: ShardPlan,
-    runtime: NodeRuntime,
-    environment: CommandContext['environment'],
-  ) {
+  constructor({ config, settings }: ShardPlan, runtime: NodeRuntime, environment: Environment) {
     this.nodeId = config.nodeId;
     this.#runtime = runtime;
     this.#environment = shardEnvironment(environment, settings);
@@ -123,7 +119,7 @@ export class Shard {
         if (this.#child === child) this.#onExit(reason, clock.now() - startMs);
       };
       child.once('exit', (code, signal) => onEnd(code, signal ?? `exit code ${code}`));
-      child.on('error', ({ message }) => onEnd(exitCodes.failed, message));
+      child.on('error', ({ message }) => onEnd(1, message));
     });
   }
 

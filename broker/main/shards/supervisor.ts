@@ -1,6 +1,5 @@
 /** Runs the shards of a machine, and serves their combined health and metrics. It carries no records. */
 
-import { type CommandContext, exitCodes } from '../../../client/cli/command.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { formatHostPort } from '../../../proto/model/host-port.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
@@ -14,20 +13,28 @@ import {
 import { sendText } from '../../listeners/http/responses.ts';
 import { mergeMetrics } from '../../metrics/merge-metrics.ts';
 import { MetricsRegistry } from '../../metrics/registry.ts';
+import type { Environment } from '../config.ts';
 import type { NodeRuntime } from '../node-runtime.ts';
 import type { ShardPlan } from './layout.ts';
 import { Shard } from './shard.ts';
 
+export interface SupervisorOptions {
+  readonly signal: AbortSignal;
+  readonly environment: Environment;
+  /** Called with the machine's addresses, once every shard has started or failed. */
+  onStarted(addresses: Readonly<Record<string, string | number | readonly number[]>>): void;
+}
+
 /**
- * Runs the shards until the signal aborts, and returns the exit code. Throws if none can start, or
- * if the settings of one are wrong.
+ * Runs the shards until the signal aborts, and returns whether all stopped cleanly. Throws if none
+ * can start, or if the settings of one are wrong.
  */
 export async function supervise(
   config: NodeConfig,
   plans: readonly ShardPlan[],
   runtime: NodeRuntime,
-  { signal, output, environment }: CommandContext,
-): Promise<number> {
+  { signal, environment, onStarted }: SupervisorOptions,
+): Promise<boolean> {
   const server = runtime.createHttpServer();
   const { host } = config.httpListen;
   const http = formatHostPort({ host, port: await server.listen(host, config.httpListen.port) });
@@ -53,7 +60,7 @@ export async function supervise(
     server.route('/', (_request, response) =>
       sendText(response, 200, `This is a supervisor. The web console is at ${first.http}.\n`),
     );
-    output.value({
+    onStarted({
       node: config.nodeId,
       ...first,
       http,
@@ -70,7 +77,7 @@ export async function supervise(
     isClean = await stopShards(shards);
     await server.close();
   }
-  return isClean ? exitCodes.ok : exitCodes.failed;
+  return isClean;
 }
 
 /** Stops shard 0 last, because the others may need its controller to give up their leaderships. */

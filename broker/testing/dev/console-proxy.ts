@@ -18,12 +18,9 @@ import {
 } from '../../../proto/console/messages.ts';
 import { acksLevels } from '../../../proto/model/acks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { rejectOtherSites, requireSameOrigin } from '../../console/access.ts';
 import { RequestFields } from '../../console/request-fields.ts';
-import {
-  rejectOtherSites,
-  requireLoopbackHost,
-  requireSameOrigin,
-} from '../../listeners/http/access.ts';
+import { requireLoopbackHost } from '../../listeners/http/access.ts';
 import {
   actionsPath,
   requestUrl,

@@ -1,11 +1,17 @@
 /** `highwater server`: runs one node, or a supervisor of several, until it is stopped. */
 
-import { type Command, type CommandContext, exitCodes } from '../../../client/cli/command.ts';
+import {
+  type Command,
+  type CommandContext,
+  exitCodes,
+  UsageError,
+} from '../../../client/cli/command.ts';
 import { type NodeConfig, nodeFlags } from '../../../proto/model/node-settings.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
 import { isCausedByDiskHang } from '../../../proto/runtime/disk-hang.ts';
 import { enableFastChecksums } from '../../../proto/runtime/node/fast-checksums.ts';
-import { loadSettings, parseSettings } from '../../main/config.ts';
+import { startConsole } from '../../console/console-backend.ts';
+import { ConfigError, loadSettings, parseSettings } from '../../main/config.ts';
 import { checkDataFormat } from '../../main/data-format.ts';
 import { type RunningNode, startNode } from '../../main/node.ts';
 import {
@@ -51,11 +57,19 @@ export const serverCommand: Command = {
   run: (context) => runServer(context),
 };
 
-/** `customize` replaces parts of the runtime of a node that is not a shard. */
-export async function runServer(
+/** Replaces parts of the runtime of a node that is not a shard. */
+type Customize = (runtime: NodeRuntime, node: number) => NodeRuntime;
+
+export function runServer(
   context: CommandContext,
-  customize = (runtime: NodeRuntime, _node: number): NodeRuntime => runtime,
+  customize: Customize = (runtime) => runtime,
 ): Promise<number> {
+  return runNodeOrShards(context, customize).catch((caught: unknown) => {
+    throw caught instanceof ConfigError ? new UsageError(caught.message) : caught;
+  });
+}
+
+async function runNodeOrShards(context: CommandContext, customize: Customize): Promise<number> {
   const inherited = inheritedSettings(context.environment);
   const settings = inherited ?? loadSettings(context);
   const config = parseSettings(settings);
@@ -67,7 +81,11 @@ export async function runServer(
     await checkDataFormat(runtime.fileSystem, runtime.absolutePath(config.dataDirectory));
     await rejectOrphanedShards(runtime.fileSystem, config);
     if (config.shards === 0) return await serve(config, customize(runtime, config.nodeId), context);
-    return await supervise(config, planShards(settings), runtime, context);
+    const isClean = await supervise(config, planShards(settings), runtime, {
+      ...context,
+      onStarted: (addresses) => context.output.value(addresses),
+    });
+    return isClean ? exitCodes.ok : exitCodes.failed;
   } finally {
     stopReloading();
   }
@@ -99,7 +117,7 @@ export async function serve(
 ): Promise<number> {
   tuneGarbageCollector(shareMemory(config.memoryBytes).garbageBytes);
   enableFastChecksums();
-  const node = await startNode(config, runtime, signal);
+  const node = await startNode(config, runtime, signal, startConsole);
   const stopMonitoring = monitorTicks(runtime.logger);
   onStarted?.(node);
   const { grpc, peer, http } = node.addresses;

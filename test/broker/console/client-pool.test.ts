@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { ClientPool } from '../../../broker/console/client-pool.ts';
-import { consoleClientFactory } from '../../../broker/main/node-http.ts';
+import { consoleClientFactory } from '../../../broker/console/console-backend.ts';
 import { openCertificates } from '../../../broker/security/certificates.ts';
 import { type Cluster, startCluster } from '../../../broker/testing/cluster.ts';
 import { createNodeConfig } from '../../../proto/model/node-settings.ts';

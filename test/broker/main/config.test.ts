@@ -1,8 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { loadConfig } from '../../../broker/main/config.ts';
-import { type CommandContext, UsageError } from '../../../client/cli/command.ts';
+import { ConfigError, type Environment, loadConfig } from '../../../broker/main/config.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 
 describe('loadConfig', () => {
@@ -82,7 +81,7 @@ describe('loadConfig', () => {
   });
 
   it('rejects a --config file that does not exist', () => {
-    expect(() => load({}, { config: 'nowhere.json' })).toThrow(UsageError);
+    expect(() => load({}, { config: 'nowhere.json' })).toThrow(ConfigError);
   });
 });
 
@@ -95,11 +94,8 @@ async function fileWith(text: string): Promise<string> {
 }
 
 function load(
-  environment: CommandContext['environment'],
+  environment: Environment,
   flags: Readonly<Record<string, string>> = {},
 ): ReturnType<typeof loadConfig> {
-  return loadConfig({
-    environment,
-    option: (name) => flags[name],
-  } as Pick<CommandContext, 'environment' | 'option'> as CommandContext);
+  return loadConfig({ environment, option: (name) => flags[name] });
 }

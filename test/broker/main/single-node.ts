@@ -1,3 +1,4 @@
+import { startConsole } from '../../../broker/console/console-backend.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { createNodeConfig, type NodeConfig } from '../../../proto/model/node-settings.ts';
@@ -9,7 +10,7 @@ export function startSingleNode(
   host = '127.0.0.1',
 ): Promise<RunningNode> {
   const config = singleNodeConfig(data, settings, host);
-  return startNode(config, createNodeRuntime(config), new AbortController().signal);
+  return startNode(config, createNodeRuntime(config), new AbortController().signal, startConsole);
 }
 
 export function singleNodeConfig(

@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { startConsole } from '../../../broker/console/console-backend.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime, type ProcessRuntime } from '../../../broker/main/node-runtime.ts';
 import { AccessControl } from '../../../broker/security/access-control.ts';
@@ -110,7 +111,7 @@ describe('reloading the tokens file', () => {
       'tokens-file': join(folder, 'tokens'),
     });
     runtime = { ...createNodeRuntime(settings), logger: recordingLogger(lines) };
-    node = await startNode(settings, runtime, new AbortController().signal);
+    node = await startNode(settings, runtime, new AbortController().signal, startConsole);
   });
 
   afterEach(async () => {

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { startConsole } from '../../../broker/console/console-backend.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { connect } from '../../../client/connect.ts';
@@ -36,7 +37,7 @@ function setUp(settings: Record<string, string> = {}) {
   });
   const runtime = createNodeRuntime(config);
   const start = async () => {
-    const node = await startNode(config, runtime, new AbortController().signal);
+    const node = await startNode(config, runtime, new AbortController().signal, startConsole);
     onTestFinished(() => node.kill());
     return node.addresses;
   };

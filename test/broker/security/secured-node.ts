@@ -3,6 +3,7 @@ import { X509Certificate } from 'node:crypto';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { startConsole } from '../../../broker/console/console-backend.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { connect } from '../../../client/connect.ts';
@@ -62,7 +63,7 @@ async function launch(folder: string) {
     },
   };
   return {
-    running: await startNode(config, runtime, new AbortController().signal),
+    running: await startNode(config, runtime, new AbortController().signal, startConsole),
     auditLines,
     httpPaths,
   };

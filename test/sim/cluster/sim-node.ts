@@ -1,5 +1,6 @@
 /** A virtual node as the simulator uses it, with a trace, coverage counters and further faults. */
 
+import { startConsole } from '../../../broker/console/console-backend.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
@@ -164,7 +165,7 @@ export class SimNode extends VirtualNode {
   /** Starts the complete node, with Kafka's listener, ACLs and metrics. */
   protected override startProcess(config: NodeConfig, runtime: NodeRuntime): Promise<RunningNode> {
     const complete = { ...runtime, createHttpServer: () => noopHttpServer, readText: () => '' };
-    return startNode(config, complete, new AbortController().signal);
+    return startNode(config, complete, new AbortController().signal, startConsole);
   }
 
   #onNewDisk(): void {

@@ -1,12 +1,13 @@
 /** Uses the features that random workloads leave out, on a node that often has to yield, and checks each result. */
 import { expect } from 'vitest';
 import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
-import { createConsoleBackend } from '../../../broker/console/console-backend.ts';
+import { openFeed } from '../../../broker/console/console-backend.ts';
 import {
   batchOpener,
   createRecordPageReader,
   parseRecordsQuery,
 } from '../../../broker/console/record-pages.ts';
+import { PeerTelemetry, readLocalTelemetry } from '../../../broker/console/telemetry.ts';
 import { createNodeView } from '../../../broker/metrics/node-view.ts';
 import { BatchInspector } from '../../../broker/storage/compression/batch-inspector.ts';
 import { openClient } from '../../../client/client.ts';
@@ -170,12 +171,18 @@ async function browseConsole({ world, cluster, client, run, running }: Scenario)
   const identity = testIdentity(9);
   const network = world.network.of(identity.nodeId);
   const logger = silentLogger;
-  const backend = createConsoleBackend({
-    node: createNodeView({ ...running, nodeId: nodeId(1), clock }),
-    endpoint: createLinkEndpoint({ identity, network, clock, random, logger, configuredPeers: [] }),
-    ...{ logger, certificates: undefined, quorum: [], address: '' },
-    connect: () => Promise.resolve(client),
+  const view = createNodeView({ ...running, nodeId: nodeId(1), clock });
+  const endpoint = createLinkEndpoint({
+    identity,
+    network,
+    clock,
+    random,
+    logger,
+    configuredPeers: [],
   });
+  const readLocal = () => readLocalTelemetry(view, '');
+  const telemetry = new PeerTelemetry({ nodeId: view.nodeId, endpoint, clock, logger, readLocal });
+  const backend = openFeed({ node: view, endpoint, telemetry }, [], logger);
   let feed = '';
   const sink = {
     writableLength: 0,

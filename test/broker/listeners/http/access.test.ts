@@ -3,12 +3,9 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import {
-  consoleAccess,
-  isLoopbackHost,
-  metricsAccessCheck,
-  readOnlyReason,
-} from '../../../../broker/listeners/http/access.ts';
+import { consoleAccess, readOnlyReason } from '../../../../broker/console/access.ts';
+import { startConsole } from '../../../../broker/console/console-backend.ts';
+import { isLoopbackHost, metricsAccessCheck } from '../../../../broker/listeners/http/access.ts';
 import { startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { AccessControl } from '../../../../broker/security/access-control.ts';
@@ -114,7 +111,7 @@ describe('HTTP access control of a node', () => {
     // Simulates a container port that is published on the host's loopback interface.
     const published = { ...server, listen: () => server.listen('127.0.0.1', 0) };
     const contained = { ...runtime, createHttpServer: () => published };
-    const node = await startNode(settings, contained, new AbortController().signal);
+    const node = await startNode(settings, contained, new AbortController().signal, startConsole);
     const url = `http://${node.addresses.http.replace('0.0.0.0', '127.0.0.1')}/api/controls`;
     const hosts = ['evil.test:9094', 'localhost:9095', 'node-1:9094', '10.0.0.1:9094', '[fd00::1]'];
     const statuses = await Promise.all(hosts.map((host) => statusForHost(host, url)));
@@ -130,6 +127,7 @@ describe('HTTP access control of a node', () => {
       settings,
       createNodeRuntime(settings),
       new AbortController().signal,
+      startConsole,
     );
     const { status } = await fetch(`http://${node.addresses.http}/api/lessons/start?lesson=isr`, {
       method: 'POST',

@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ClientPool } from '../../../../broker/console/client-pool.ts';
+import { consoleClientFactory } from '../../../../broker/console/console-backend.ts';
 import type { LiveFeed } from '../../../../broker/console/live-feed.ts';
 import { serveConsole } from '../../../../broker/listeners/http/console-routes.ts';
 import {
   createHttpServer,
   type HttpServer,
 } from '../../../../broker/listeners/http/http-server.ts';
-import { consoleClientFactory } from '../../../../broker/main/node-http.ts';
 import { AccessControl } from '../../../../broker/security/access-control.ts';
 import { AuditLog } from '../../../../broker/security/audit-log.ts';
 import { openAuthenticator } from '../../../../broker/security/authenticator.ts';

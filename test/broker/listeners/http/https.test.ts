@@ -7,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { startConsole } from '../../../../broker/console/console-backend.ts';
 import { type RunningNode, startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime, type ProcessRuntime } from '../../../../broker/main/node-runtime.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
@@ -34,7 +35,7 @@ beforeEach(async () => {
     'tls-ca': join(folder, 'ca.pem'),
   });
   runtime = createNodeRuntime(settings);
-  node = await startNode(settings, runtime, new AbortController().signal);
+  node = await startNode(settings, runtime, new AbortController().signal, startConsole);
 });
 
 afterEach(async () => {

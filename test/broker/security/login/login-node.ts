@@ -2,6 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { startConsole } from '../../../../broker/console/console-backend.ts';
 import { startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { connect } from '../../../../client/connect.ts';
@@ -30,7 +31,7 @@ export async function startLoginNode(settings: Readonly<Record<string, string>> 
   });
   const logLines: LogLine[] = [];
   const runtime = { ...createNodeRuntime(config), logger: recordingLogger(logLines) };
-  const running = await startNode(config, runtime, new AbortController().signal);
+  const running = await startNode(config, runtime, new AbortController().signal, startConsole);
   const { grpc: address, http } = running.addresses;
   const open = (credentials: CredentialOptions) =>
     connect({ brokers: [address], logger: false, ...credentials });
