@@ -1,20 +1,36 @@
 /** Import rules, checked by `npm run layers`. docs/architecture.md explains the layers. */
 
-const product = '^(proto|broker|controller|client)/';
-/** The folders that wire broker, controller and client together. */
-const compositionRoots = '^broker/(tools|testing|main)/';
-/** The web console's backend, which reaches its own cluster through a client that it is given. */
-const consoleBackend = '^broker/(console/|listeners/http/console-routes)';
+/** Everything that is shipped. */
+const product = '^(proto|broker|controller|client|tools)/';
+/** The two pages, which are bundled for a browser together with their libraries. */
+const pages = '^tools/(console/web|demo/lab/page)/';
+
+/** The top-level folders of code, and the others that each may import. */
+const topLevel = {
+  test: ['bench', 'tools', 'broker', 'client', 'controller', 'proto'],
+  bench: ['tools', 'broker', 'client', 'controller', 'proto'],
+  tools: ['broker', 'client', 'controller', 'proto'],
+  broker: ['controller', 'proto'],
+  client: ['proto'],
+  controller: ['proto'],
+  proto: [],
+};
+
+/** The folders of tools/. Each may import only those in later rows. */
+const toolsOrder = [
+  ['build'],
+  ['cli'],
+  ['demo', 'bench', 'mirror'],
+  ['dev'],
+  ['testing'],
+  ['console'],
+  ['shared'],
+];
 
 /** The folders of broker/. Each may import only those in later rows. */
 const brokerOrder = [
-  ['tools/cli'],
-  ['tools/lab'],
-  ['tools/demo', 'tools/bench', 'tools/mirror'],
-  ['testing'],
   ['main'],
   ['listeners'],
-  ['console'],
   ['backup', 'metrics'],
   ['api'],
   ['queue'],
@@ -26,8 +42,6 @@ const brokerOrder = [
 
 /** The folders and top-level files of client/. Each may import only those in later rows. */
 const clientOrder = [
-  ['cli', 'console'],
-  ['kafka'],
   ['index.ts'],
   ['connect.ts'],
   ['client.ts', 'copy-writer.ts'],
@@ -102,23 +116,22 @@ const layers = [
     { path: '/core/' },
     { circular: true, viaOnly: { dependencyTypesNot: ['type-only'] } },
   ),
-  forbid(
-    'components-share-only-proto',
-    'broker/, controller/ and client/ do not import each other. Put shared contracts in proto/.',
-    { path: product, pathNot: [compositionRoots, consoleBackend] },
-    { path: product, pathNot: '^($1|proto)/' },
+  ...Object.entries(topLevel).map(([folder, imports]) =>
+    forbid(
+      `${folder}-imports-point-down`,
+      'Move what both need to the lower folder, or pass it in. Type-only imports count.',
+      { path: `^${folder}/` },
+      {
+        path: `^(${Object.keys(topLevel).join('|')})/`,
+        pathNot: `^(${[folder, ...imports].join('|')})/`,
+      },
+    ),
   ),
   forbid(
-    'console-imports-only-client-types',
-    'The web console may name the types of the client, but broker/main creates it.',
-    { path: consoleBackend },
-    { path: '^(client|controller)/', dependencyTypesNot: ['type-only'] },
-  ),
-  forbid(
-    'no-test-code-in-product',
-    'Tests and benchmarks are not shipped. Move what the product needs into the product.',
-    { path: product },
-    { path: '^(bench|test)/' },
+    'only-main-imports-controller',
+    'broker/main starts the controller role. Put shared contracts in proto/.',
+    { path: '^broker/', pathNot: '^broker/main/' },
+    { path: '^controller/' },
   ),
   forbid(
     'api-is-protocol-neutral',
@@ -128,15 +141,9 @@ const layers = [
   ),
   forbid(
     'ports-do-not-import-implementations',
-    'Port implementations belong in proto/runtime/node or proto/virtual.',
+    'Port implementations belong in proto/runtime/node or tools/testing/virtual.',
     { path: '^proto/runtime/[^/]+\\.ts$' },
     { pathNot: ['^proto/(runtime/[^/]+\\.ts$|model/|generated/)', '^(node:)?events$'] },
-  ),
-  forbid(
-    'virtual-ports-are-for-simulations',
-    'Real nodes and clients do not run on proto/virtual. Take the port as an argument.',
-    { path: product, pathNot: '^(proto/virtual|broker/(testing|tools))/' },
-    { path: '^proto/virtual/' },
   ),
   forbid(
     'client-loads-no-server-libraries',
@@ -145,16 +152,16 @@ const layers = [
     { reachable: true, path: 'node_modules/(lmdb|pino)/' },
   ),
   forbid(
-    'console-runs-in-a-browser',
-    'client/console may import only its own modules, proto/console, preact and uplot.',
-    { path: '^client/console/' },
-    { pathNot: '^(client/console/|proto/console/|node_modules/(preact|uplot)/)' },
+    'pages-run-in-a-browser',
+    'A page may import no Node module, and no package but preact and uplot, even indirectly.',
+    { path: pages },
+    { reachable: true, pathNot: '^(tools/|proto/(model|console)/|node_modules/(preact|uplot)/)' },
   ),
   forbid(
-    'no-imports-of-console',
-    'client/console is browser code. Put shared types in proto/console.',
-    { path: product, pathNot: '^client/console/' },
-    { path: '^client/console/' },
+    'no-imports-of-pages',
+    'This is browser code. Put shared types into the messages beside its folder.',
+    { path: product, pathNot: pages },
+    { path: pages },
   ),
 ];
 
@@ -167,9 +174,16 @@ const purity = [
   ),
   forbid(
     'core-imports-only-pure-code',
-    'A core may import other cores and proto/{model,metadata,records,console}.',
-    { path: '^(broker|controller|client)/.*core/' },
-    { path: product, pathNot: '/core/|^proto/(model|metadata|records|console)/' },
+    "A core may import other cores, proto/{model,metadata,records}, and a page's messages.",
+    { path: '^(broker|controller|client|tools)/.*core/' },
+    {
+      path: product,
+      pathNot: [
+        '/core/',
+        '^proto/(model|metadata|records|console)/',
+        '^tools/(console|demo/lab)/(.*messages|scenario)\\.ts$',
+      ],
+    },
   ),
   forbid(
     'model-is-pure',
@@ -184,31 +198,25 @@ const libraries = [
   restrict(
     'protobufjs',
     'node_modules/protobufjs',
-    '^proto/(rpc|generated|codegen)/',
+    ['^proto/(rpc|generated|protobuf)/', '^tools/build/codegen/'],
     'the generated codecs',
   ),
   restrict(
     'sockets',
     '^(node:)?(net|tls)$',
-    ['^proto/(link|runtime)/node/', '^broker/testing/(faults/client-relay|free-ports)'],
+    ['^proto/(link|runtime)/node/', '^tools/testing/(faults/client-relay|free-ports)'],
     'the link and socket ports',
   ),
   restrict(
     'http',
     '^(node:)?(http|https|http2)$',
-    ['^broker/listeners/http/', '^broker/tiering/object-store/', compositionRoots],
+    ['^broker/listeners/http/', '^broker/tiering/object-store/', '^tools/'],
     'the HTTP listener',
   ),
   restrict(
     'fs',
     '^(node:)?fs(/promises)?$',
-    [
-      '^proto/(runtime/node|codegen)/',
-      '^client/cli/',
-      '^broker/tiering/object-store/',
-      '^broker/listeners/http/static-files',
-      compositionRoots,
-    ],
+    ['^proto/runtime/node/', '^broker/(main|tiering/object-store)/', '^tools/'],
     'the FileSystem port',
   ),
   restrict('lmdb', 'node_modules/lmdb', '^proto/runtime/node/', 'the KeyValueStore port'),
@@ -219,7 +227,7 @@ const libraries = [
     // The web console and the lab's worker have their libraries bundled into them.
     {
       path: product,
-      pathNot: ['^client/console/', '^proto/codegen/', '^broker/tools/(cli/build|lab/browser)/'],
+      pathNot: [pages, '^tools/(build|demo/lab/worker/browser)/'],
     },
     {
       dependencyTypes: ['npm-dev', 'npm-no-pkg', 'npm-unknown', 'unknown'],
@@ -231,6 +239,7 @@ const libraries = [
 module.exports = {
   forbidden: [
     ...layers,
+    ...ordered('tools', toolsOrder),
     ...ordered('broker', brokerOrder),
     ...ordered('client', clientOrder),
     ...purity,

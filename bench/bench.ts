@@ -1,10 +1,10 @@
 /** The interface and shared helpers of the benchmarks in this folder. `Run` collects their samples. */
 
-import type { ProcessClusterOptions } from '../broker/testing/process-cluster.ts';
-import { LocalCluster } from '../broker/tools/bench/local-cluster.ts';
-import type { BenchResult } from '../broker/tools/bench/result.ts';
-import type { Run } from '../broker/tools/bench/run.ts';
-import { type Tally, tallyMismatch } from '../client/cli/load/records.ts';
+import { type Tally, tallyMismatch } from '../tools/bench/load/records.ts';
+import { LocalCluster } from '../tools/bench/local-cluster.ts';
+import type { BenchResult } from '../tools/bench/result.ts';
+import type { Run } from '../tools/bench/run.ts';
+import type { ProcessClusterOptions } from '../tools/testing/process-cluster.ts';
 
 export interface Bench {
   /** One sentence for `--help`. */

@@ -1,12 +1,16 @@
 /** `npm run -s bench -- <name> [options]` */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { describeDisk } from '../broker/tools/bench/machine.ts';
-import { checkReportPath, presentResult } from '../broker/tools/bench/report.ts';
-import { Run } from '../broker/tools/bench/run.ts';
-import { parseChoice } from '../client/cli/arguments.ts';
-import { type Command, type CommandContext, UsageError } from '../client/cli/command.ts';
-import { runCommandLine } from '../client/cli/command-line.ts';
+import { describeDisk } from '../tools/bench/machine.ts';
+import { checkReportPath, presentResult } from '../tools/bench/report.ts';
+import { Run } from '../tools/bench/run.ts';
+import { parseChoice } from '../tools/shared/command-line/arguments.ts';
+import {
+  type Command,
+  type CommandContext,
+  UsageError,
+} from '../tools/shared/command-line/command.ts';
+import { runCommandLine } from '../tools/shared/command-line/command-line.ts';
 import type { Bench } from './bench.ts';
 import { clientsBench } from './clients/bench.ts';
 import { compareBench } from './compare/bench.ts';

@@ -3,14 +3,10 @@
  * into the documentation, between `<!-- name -->` and `<!-- /name -->`.
  */
 import { readFile, writeFile } from 'node:fs/promises';
-import { readResult } from '../broker/tools/bench/compare-command.ts';
-import type { BenchResult } from '../broker/tools/bench/result.ts';
-import {
-  concludeTradeOff,
-  tradeOffLegend,
-  tradeOffPanels,
-} from '../broker/tools/bench/trade-off.ts';
-import { type Chart, chartImage } from '../client/cli/report/chart.ts';
+import { readResult } from '../tools/bench/compare-command.ts';
+import type { BenchResult } from '../tools/bench/result.ts';
+import { concludeTradeOff, tradeOffLegend, tradeOffPanels } from '../tools/bench/trade-off.ts';
+import { type Chart, chartImage } from '../tools/shared/report/chart.ts';
 import { presentClients } from './clients/presentation.ts';
 import { presentComparison } from './compare/presentation.ts';
 import { markdownTable, type Presentation } from './harness/presentation.ts';

@@ -7,7 +7,7 @@ WORKDIR /src
 COPY package.json package-lock.json ./
 RUN npm ci
 COPY . .
-RUN npm run build && chmod +x dist/broker/tools/cli/highwater.cjs
+RUN npm run build && chmod +x dist/tools/cli/highwater.cjs
 # Keep the optional package that remote storage needs for IAM roles, at its locked version.
 RUN aws=@aws-sdk/credential-provider-node \
   && npm pkg delete "devDependencies.$aws" "peerDependencies.$aws" \
@@ -21,7 +21,7 @@ COPY --from=build /src/package.json ./
 COPY --from=build /src/node_modules ./node_modules
 COPY --from=build /src/dist ./dist
 COPY --from=build /src/proto/schema ./proto/schema
-RUN ln -s /opt/highwater/dist/broker/tools/cli/highwater.cjs /usr/local/bin/highwater
+RUN ln -s /opt/highwater/dist/tools/cli/highwater.cjs /usr/local/bin/highwater
 RUN install -d -o node -g node -m 0700 /var/lib/highwater
 USER node
 VOLUME /var/lib/highwater

@@ -40,7 +40,9 @@ describe('source files', () => {
 
   it('in a core folder use no promises, clock or randomness', () => {
     const impure = /\b(await|async)\b[^*]*$|\bDate\.now|new Date\(|Math\.random|\bPromise</m;
-    const cores = sources.filter((path) => /^(broker|controller|client)\/(.+\/)?core\//.test(path));
+    const cores = sources.filter((path) =>
+      /^(broker|controller|client|tools)\/(.+\/)?core\//.test(path),
+    );
     const code = (path: string): string =>
       readProjectFile(path).replace(/\/\*[\s\S]*?\*\/|\/\/.*$/gm, '');
     expect(cores.filter((path) => impure.test(code(path)))).toEqual([]);
@@ -63,7 +65,7 @@ describe('documentation', () => {
 
   it('mentions only files that exist, as do code comments', () => {
     const mention =
-      /(?<![\w/.-])(?:docs|proto|broker|controller|client|bench|test)\/[\w/.-]+\.(?:tsx?|md)\b/g;
+      /(?<![\w/.-])(?:docs|proto|broker|controller|client|tools|bench|test)\/[\w/.-]+\.(?:tsx?|md)\b/g;
     const stale = [...documents, ...sources].flatMap((path) =>
       (readProjectFile(path).match(mention) ?? [])
         .filter(

@@ -27,7 +27,7 @@ jobs:
           node-version-file: .node-version
           cache: npm
       - run: npm ci && npm run -s compile
-      - run: mkdir site && node dist/broker/tools/cli/highwater.cjs lab --out site/index.html
+      - run: mkdir site && node dist/tools/cli/highwater.cjs lab --out site/index.html
       - uses: actions/upload-pages-artifact@v5
         with:
           path: site

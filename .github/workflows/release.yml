@@ -31,8 +31,8 @@ jobs:
           docker build -f deploy/Dockerfile -t highwater .
           docker compose -f deploy/compose.yaml up --wait
           docker compose -f deploy/compose.yaml exec -T node-1 highwater cluster health --wait
-          node dist/broker/tools/cli/highwater.cjs topic create orders
-          echo order | node dist/broker/tools/cli/highwater.cjs produce orders
+          node dist/tools/cli/highwater.cjs topic create orders
+          echo order | node dist/tools/cli/highwater.cjs produce orders
       - uses: actions/upload-artifact@v7
         with:
           name: release

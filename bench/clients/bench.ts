@@ -5,10 +5,10 @@
 import { execFile, spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import type { Figures } from '../../broker/tools/bench/result.ts';
-import type { Tally } from '../../client/cli/load/records.ts';
-import { startWorker, type Worker } from '../../client/cli/load/worker.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import type { Tally } from '../../tools/bench/load/records.ts';
+import { startWorker, type Worker } from '../../tools/bench/load/worker.ts';
+import type { Figures } from '../../tools/bench/result.ts';
 import { type Bench, type BenchContext, checkTally, startHighwater } from '../bench.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
 import {

@@ -4,17 +4,17 @@
  */
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import type { Figures } from '../../broker/tools/bench/result.ts';
-import { runOpenLoop, sharedNow } from '../../client/cli/load/open-loop.ts';
 import {
   dueTimeOf,
   fingerprintOf,
   RecordRing,
   type Tally,
   tallyMismatch,
-} from '../../client/cli/load/records.ts';
-import { serveWorker } from '../../client/cli/load/worker.ts';
-import { median } from '../../client/cli/report/figures.ts';
+} from '../../tools/bench/load/records.ts';
+import { serveWorker } from '../../tools/bench/load/worker.ts';
+import type { Figures } from '../../tools/bench/result.ts';
+import { runOpenLoop, sharedNow } from '../../tools/shared/open-loop.ts';
+import { median } from '../../tools/shared/report/figures.ts';
 import type { Adapter, Job, QuietLoad, ReadLoad, WriteLoad } from './workloads.ts';
 
 export type Request =

@@ -2,8 +2,8 @@
  * Compares Highwater with Apache Kafka and NATS JetStream. A row is named after its load and its system:
  * `highwater` and `kafka` both get franz-go, and `own_client` is Highwater under its own client.
  */
-import type { Figures } from '../../broker/tools/bench/result.ts';
-import type { Contenders } from '../../broker/tools/bench/run.ts';
+import type { Figures } from '../../tools/bench/result.ts';
+import type { Contenders } from '../../tools/bench/run.ts';
 import { type Bench, type BenchContext } from '../bench.ts';
 import { type OwnClient, openOwnClient } from '../harness/own-client.ts';
 import { waitForQuietMachine } from '../harness/page-cache.ts';

@@ -1,9 +1,9 @@
 /** The rows of `compare` in which real packets take 30, 60 and 80 ms between the nodes. */
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Network } from '../../proto/model/network.ts';
-import { addressOf, Namespaces } from '../../test/support/namespaces.ts';
+import { Network } from '../../tools/testing/network.ts';
 import type { BenchContext } from '../bench.ts';
+import { addressOf, Namespaces } from '../harness/namespaces.ts';
 import { type Placement, startKafka, startPlacedHighwater } from '../peers/peer-cluster.ts';
 import { System } from './system.ts';
 import { workloads } from './workloads.ts';

@@ -1,6 +1,7 @@
 /** The rounds of `compare`, which the driver runs in the same way against every system. */
-import type { ProcessClusterOptions } from '../../broker/testing/process-cluster.ts';
-import type { Figures } from '../../broker/tools/bench/result.ts';
+
+import type { Figures } from '../../tools/bench/result.ts';
+import type { ProcessClusterOptions } from '../../tools/testing/process-cluster.ts';
 import { type BenchContext, checkTally, startHighwater } from '../bench.ts';
 import { cpuSecondsOfAll } from '../harness/machine.ts';
 import type { OwnClient } from '../harness/own-client.ts';

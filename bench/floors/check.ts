@@ -1,9 +1,9 @@
 /** `npm run floors -- [BENCH…]`: fails if a benchmark has fallen below the level that a release must keep. */
 import { execFileSync } from 'node:child_process';
-import { type BenchResult, type Spread, spreadOf } from '../../broker/tools/bench/result.ts';
-import { median } from '../../client/cli/report/figures.ts';
-import { exitWithUsage, parseToolOptions } from '../../test/support/tool-options.ts';
+import { type BenchResult, type Spread, spreadOf } from '../../tools/bench/result.ts';
+import { median } from '../../tools/shared/report/figures.ts';
 import { baselinePath, programOf } from '../harness/baseline.ts';
+import { exitWithUsage, parseToolOptions } from '../harness/tool-options.ts';
 
 /** A limit of 0 is not subject to noise, so it must hold in every run. */
 type Floor = readonly [

@@ -3,17 +3,17 @@
  * that no record is lost or duplicated. Each trial starts with a full ISR.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
+import { type Client, connect } from '../../client/index.ts';
+import type { Figures } from '../../tools/bench/result.ts';
 import {
   partitionInfo,
   readReplica,
   until,
   waitForLeader,
-} from '../../broker/testing/cluster-view.ts';
-import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
-import type { ProcessNode } from '../../broker/testing/process-node.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
-import type { Figures } from '../../broker/tools/bench/result.ts';
-import { type Client, connect } from '../../client/index.ts';
+} from '../../tools/testing/cluster-view.ts';
+import type { ProcessCluster } from '../../tools/testing/process-cluster.ts';
+import type { ProcessNode } from '../../tools/testing/process-node.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { type Bench, startHighwater } from '../bench.ts';
 
 interface Scene {

@@ -1,13 +1,13 @@
 /** The benchmarks behind the floors for throughput and memory. All use three nodes and `acks=all`. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../broker/testing/cluster-view.ts';
-import type { LocalCluster } from '../../broker/tools/bench/local-cluster.ts';
-import type { Figures, Scenario } from '../../broker/tools/bench/result.ts';
-import { workloads } from '../../broker/tools/bench/workloads.ts';
-import { LoadGenerator } from '../../client/cli/load/generator.ts';
-import { intervalMs, type WriteResult } from '../../client/cli/load/write-load.ts';
 import { type Client, connect } from '../../client/index.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
+import { LoadGenerator } from '../../tools/bench/load/generator.ts';
+import { intervalMs, type WriteResult } from '../../tools/bench/load/write-load.ts';
+import type { LocalCluster } from '../../tools/bench/local-cluster.ts';
+import type { Figures, Scenario } from '../../tools/bench/result.ts';
+import { workloads } from '../../tools/bench/workloads.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { type Bench, type BenchContext, startHighwater } from '../bench.ts';
 import { cpuSecondsOf, cpuSecondsOfAll, rssAnonMegabytes } from '../harness/machine.ts';
 import { type OwnClient, openOwnClient } from '../harness/own-client.ts';

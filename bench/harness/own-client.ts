@@ -1,10 +1,11 @@
 /** Takes full-speed samples with Highwater's own client, as `highwater bench` does, but of a given size. */
-import { highwaterCluster } from '../../broker/tools/bench/clusters.ts';
-import type { LocalCluster } from '../../broker/tools/bench/local-cluster.ts';
-import type { Figures, Scenario } from '../../broker/tools/bench/result.ts';
-import { type SampleRequest, Sampler } from '../../broker/tools/bench/sampler.ts';
-import { workloads } from '../../broker/tools/bench/workloads.ts';
+
 import { connect } from '../../client/index.ts';
+import { highwaterCluster } from '../../tools/bench/clusters.ts';
+import type { LocalCluster } from '../../tools/bench/local-cluster.ts';
+import type { Figures, Scenario } from '../../tools/bench/result.ts';
+import { type SampleRequest, Sampler } from '../../tools/bench/sampler.ts';
+import { workloads } from '../../tools/bench/workloads.ts';
 import type { BenchContext } from '../bench.ts';
 import { leavingNoFiles } from './page-cache.ts';
 

@@ -14,7 +14,7 @@ import { freemem } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { until } from '../../broker/testing/cluster-view.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { diskMegabytes, readProc } from './machine.ts';
 
 const piece = Buffer.alloc(4 * 1024 * 1024, 1);

@@ -1,8 +1,8 @@
 /** The parts of a result that `publish.ts` writes into the documentation. */
-import type { Spread } from '../../broker/tools/bench/result.ts';
-import { formatRange } from '../../broker/tools/bench/table.ts';
-import type { Chart } from '../../client/cli/report/chart.ts';
-import { formatFigure } from '../../client/cli/report/figures.ts';
+import type { Spread } from '../../tools/bench/result.ts';
+import { formatRange } from '../../tools/bench/table.ts';
+import type { Chart } from '../../tools/shared/report/chart.ts';
+import { formatFigure } from '../../tools/shared/report/figures.ts';
 
 /** A header, followed by the rows. */
 type Table = ReadonlyArray<readonly string[]>;

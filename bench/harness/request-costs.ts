@@ -1,11 +1,8 @@
 /** Measures what a cluster's nodes spend per request, which varies less than throughput. */
 import { EventEmitter, once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import type {
-  ProcessCluster,
-  ProcessClusterOptions,
-} from '../../broker/testing/process-cluster.ts';
-import type { Figures } from '../../broker/tools/bench/result.ts';
+import type { Figures } from '../../tools/bench/result.ts';
+import type { ProcessCluster, ProcessClusterOptions } from '../../tools/testing/process-cluster.ts';
 import { cpuSecondsOf, ioCallsOf, stolenCpuSeconds } from './machine.ts';
 
 interface HeapUsage {

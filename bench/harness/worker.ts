@@ -1,5 +1,5 @@
 /** Starts the processes of a benchmark's contenders, all with the same V8 flags. */
-import { startWorker, type Worker } from '../../client/cli/load/worker.ts';
+import { startWorker, type Worker } from '../../tools/bench/load/worker.ts';
 
 /**
  * By default V8 counts received buffers against a limit sized for small heaps and marks the whole heap

@@ -3,11 +3,11 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { until } from '../../broker/testing/cluster-view.ts';
-import type { Figures } from '../../broker/tools/bench/result.ts';
-import type { Tally } from '../../client/cli/load/records.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import type { Tally } from '../../tools/bench/load/records.ts';
+import type { Figures } from '../../tools/bench/result.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { type Bench, checkTally, startHighwater } from '../bench.ts';
 import { cpuSecondsOf, peakRssMegabytes } from '../harness/machine.ts';
 import { finishWriteback } from '../harness/page-cache.ts';
@@ -50,13 +50,7 @@ export const mirrorBench: Bench = {
       records: Math.ceil(1_500_000 * context.scale),
     });
     const [from, to] = [kafka.brokers.join(), target.brokers.join()];
-    const mirror = [
-      packagePath('dist/broker/tools/cli/highwater.cjs'),
-      'mirror',
-      'run',
-      '--from',
-      from,
-    ];
+    const mirror = [packagePath('dist/tools/cli/highwater.cjs'), 'mirror', 'run', '--from', from];
     const file = join(directory, 'mm2.properties');
     let runs = 0;
     await run.measure(context.isQuick ? 1 : 3, {

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
-import type { Tally } from '../../client/cli/load/records.ts';
+import type { Tally } from '../../tools/bench/load/records.ts';
 import { driverProgram } from './locations.ts';
 
 export const driverValueBytes = 1024;

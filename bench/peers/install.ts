@@ -6,7 +6,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { exitWithUsage, parseToolOptions } from '../../test/support/tool-options.ts';
+import { exitWithUsage, parseToolOptions } from '../harness/tool-options.ts';
 import {
   clientPackages,
   clientPath,

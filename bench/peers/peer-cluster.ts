@@ -8,7 +8,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { freePorts } from '../../broker/testing/free-ports.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { programOf } from '../harness/baseline.ts';
 import { kafkaJars, natsServer, requireInstalled } from './locations.ts';
 

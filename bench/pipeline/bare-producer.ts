@@ -1,10 +1,11 @@
 /** Streams ready-made batches over grpc-js, to the bare pipeline or to a Highwater node, with no client library. */
-import { serveWorker } from '../../client/cli/load/worker.ts';
+
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import { serveWorker } from '../../tools/bench/load/worker.ts';
 import { openStream } from './bare-transport.ts';
 import { BatchPool } from './batches.ts';
 import type { SendRequest, SendResponse } from './requests.ts';

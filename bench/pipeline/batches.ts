@@ -1,10 +1,10 @@
 /** Pre-built record batches with random payloads. Their offsets are stamped in place. */
 
-import { randomPayloads } from '../../client/cli/load/records.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../proto/records/batch-header.ts';
 import { batchHeaderBytes, minRecordBytes } from '../../proto/records/batch-layout.ts';
+import { randomPayloads } from '../../tools/bench/load/records.ts';
 
 /** Larger than the bytes in flight, so that a buffer is not restamped before it is sent. */
 const poolBytes = 160e6;

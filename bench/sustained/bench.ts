@@ -6,9 +6,9 @@ import { execFile } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
-import type { Tally } from '../../client/cli/load/records.ts';
 import { connect } from '../../client/index.ts';
+import type { Tally } from '../../tools/bench/load/records.ts';
+import type { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { type Bench, type BenchContext, checkTally, startHighwater } from '../bench.ts';
 import {
   type DriverResult,

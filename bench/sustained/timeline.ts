@@ -1,9 +1,9 @@
 /** Samples a cluster once a second, and plots the result. */
 
-import type { ProcessNode } from '../../broker/testing/process-node.ts';
-import { type BenchResult, spreadOf } from '../../broker/tools/bench/result.ts';
-import type { Chart, Series } from '../../client/cli/report/chart.ts';
-import { formatFigure } from '../../client/cli/report/figures.ts';
+import { type BenchResult, spreadOf } from '../../tools/bench/result.ts';
+import type { Chart, Series } from '../../tools/shared/report/chart.ts';
+import { formatFigure } from '../../tools/shared/report/figures.ts';
+import type { ProcessNode } from '../../tools/testing/process-node.ts';
 import type { BenchContext } from '../bench.ts';
 import { diskMegabytes, diskReadMegabytes, rssAnonMegabytes } from '../harness/machine.ts';
 import type { Presentation } from '../harness/presentation.ts';

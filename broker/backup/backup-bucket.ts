@@ -4,7 +4,6 @@
  */
 
 import { createHash } from 'node:crypto';
-import { asBuffer } from '../../proto/codegen/runtime.ts';
 import {
   Catalog,
   Heartbeat,
@@ -17,6 +16,7 @@ import {
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
 import type { StoredCodec } from '../../proto/model/stored.ts';
+import { asBuffer } from '../../proto/protobuf/codec-runtime.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';

@@ -6,7 +6,6 @@ import type { LimitUsage } from '../../proto/model/limit-usage.ts';
 import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';
-import { PeerTelemetry, readLocalTelemetry } from '../console/telemetry.ts';
 import { fixedMetricsView, metricsAccessCheck } from '../listeners/http/access.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
 import {
@@ -19,6 +18,7 @@ import {
 import { ConsumerLagMeter } from '../metrics/group-metrics.ts';
 import { nodeMetrics } from '../metrics/node-metrics.ts';
 import { createNodeView, type NodeView } from '../metrics/node-view.ts';
+import { PeerTelemetry, readLocalTelemetry } from '../metrics/telemetry.ts';
 import type { AccessControl } from '../security/access-control.ts';
 import { usesHttps } from '../security/certificates.ts';
 import type { BrokerRole } from './broker-role.ts';

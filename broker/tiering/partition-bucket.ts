@@ -2,7 +2,7 @@
  * One partition's objects in the bucket. This is the only module that knows their keys, and it
  * verifies everything that it returns. A corrupt or missing object fails with CORRUPT_LOG.
  */
-import { asBuffer } from '../../proto/codegen/runtime.ts';
+
 import type {
   Block,
   Extent,
@@ -12,6 +12,7 @@ import type {
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { isUuid, type TopicIdPartition } from '../../proto/model/ids.ts';
 import type { Offset } from '../../proto/model/offset.ts';
+import { asBuffer } from '../../proto/protobuf/codec-runtime.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';

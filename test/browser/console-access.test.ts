@@ -2,7 +2,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { startSingleNode } from '../broker/main/single-node.ts';
 import { password, startLoginNode } from '../broker/security/login/login-node.ts';
 import { act, browserPath, expectText, launch, openPage } from './open-browser.ts';

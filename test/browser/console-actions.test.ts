@@ -1,10 +1,10 @@
 import { readFile } from 'node:fs/promises';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
-import { InProcessControl } from '../../broker/testing/dev/cluster-control.ts';
-import { type ConsoleProxy, startConsoleProxy } from '../../broker/testing/dev/console-proxy.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { InProcessControl } from '../../tools/dev/cluster-control.ts';
+import { type ConsoleProxy, startConsoleProxy } from '../../tools/dev/console-proxy.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 import { nextRecord } from '../client/support/records.ts';
 import { killLeader, recover, startTraffic } from './demo-buttons.ts';
 import { act, browserPath, expectText, launch, openPage, press } from './open-browser.ts';

@@ -1,12 +1,12 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { describeFork } from '../../controller/state/core/fork.ts';
-import type { StateMessage } from '../../proto/console/messages.ts';
 import { emptyHistory } from '../../proto/metadata/history.ts';
 import { nodeId } from '../../proto/model/ids.ts';
 import { revision } from '../../proto/model/offset.ts';
+import type { StateMessage } from '../../tools/console/messages.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { browserPath, expectText, launch, openPage } from './open-browser.ts';
 

@@ -1,8 +1,8 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ProcessControl } from '../../broker/testing/dev/cluster-control.ts';
-import { type ConsoleProxy, startConsoleProxy } from '../../broker/testing/dev/console-proxy.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { ProcessControl } from '../../tools/dev/cluster-control.ts';
+import { type ConsoleProxy, startConsoleProxy } from '../../tools/dev/console-proxy.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import {
   browserPath,

@@ -6,12 +6,12 @@ import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { chapters } from '../../client/console/lab/core/chapters.ts';
-import { encodeScenario } from '../../client/console/lab/core/scenarios.ts';
-import { labLimits, type Scenario } from '../../proto/console/lab.ts';
-import { defaultScenario, parseScenario } from '../../proto/console/lab-scenario.ts';
 import { packagePath, packageVersion } from '../../proto/runtime/node/package-files.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import { labLimits, type Scenario } from '../../tools/demo/lab/messages.ts';
+import { chapters } from '../../tools/demo/lab/page/core/chapters.ts';
+import { encodeScenario } from '../../tools/demo/lab/page/core/scenarios.ts';
+import { defaultScenario, parseScenario } from '../../tools/demo/lab/scenario.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { settle } from './lab-page.ts';
 import {
@@ -81,7 +81,7 @@ describe.skipIf(browserPath === undefined)('the lab', { timeout: 240_000 }, () =
   beforeAll(async () => {
     [directory, browser] = await Promise.all([scratch(), launch()]);
     path = join(directory.root, 'lab.html');
-    const cli = packagePath('dist/broker/tools/cli/highwater.cjs');
+    const cli = packagePath('dist/tools/cli/highwater.cjs');
     execFileSync(process.execPath, [cli, 'lab', '--out', path]);
   });
 

@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { reportPage } from '../../broker/tools/demo/report.ts';
 import { connect } from '../../client/index.ts';
-import type { Fact } from '../../proto/console/lessons.ts';
-import type { ControlsResponse, RecordsResponse } from '../../proto/console/messages.ts';
+import type { Fact } from '../../tools/console/lesson-messages.ts';
+import type { ControlsResponse, RecordsResponse } from '../../tools/console/messages.ts';
+import { reportPage } from '../../tools/demo/lessons/harness/report.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { processesUsing, type RunningDev, startCommand, startDev } from './dev-process.ts';
 import {

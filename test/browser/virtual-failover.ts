@@ -1,12 +1,13 @@
 /** A run of six virtual nodes and a client, which must be the same in Node.js and in a browser. */
-import { clientRoundTripMs, connectHosts } from '../../broker/testing/virtual-network.ts';
-import { VirtualNode } from '../../broker/testing/virtual-node.ts';
+
 import { openClient } from '../../client/client.ts';
-import { Network } from '../../proto/model/network.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { MemoryNetwork } from '../../proto/virtual/link/memory-network.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
-import { VirtualTime } from '../../proto/virtual/virtual-time.ts';
+import { Network } from '../../tools/testing/network.ts';
+import { MemoryNetwork } from '../../tools/testing/virtual/link/memory-network.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
+import { clientRoundTripMs, connectHosts } from '../../tools/testing/virtual/virtual-network.ts';
+import { VirtualNode } from '../../tools/testing/virtual/virtual-node.ts';
+import { VirtualTime } from '../../tools/testing/virtual/virtual-time.ts';
 
 type Fault = (node: VirtualNode) => void;
 

@@ -1,6 +1,6 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { bundleForWorker } from '../../broker/tools/cli/build/lab-worker.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { bundleForWorker } from '../../tools/build/lab-worker.ts';
 import { browserPath, launch } from './open-browser.ts';
 import { runFailovers } from './virtual-failover.ts';
 

@@ -1,8 +1,8 @@
 /** End-of-run checks: reads every replica through the client, then audits its files. */
 import { join } from 'node:path';
-import { readReplica as readServed, until } from '../../broker/testing/cluster-view.ts';
-import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
+import { readReplica as readServed, until } from '../../tools/testing/cluster-view.ts';
+import type { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { auditReplicas, readReplica } from './audit/audit.ts';
 import type { Operation, Poll, Send } from './history/operation.ts';
 import { partitionName } from './workload.ts';

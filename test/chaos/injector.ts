@@ -1,8 +1,8 @@
 /** The fault catalog and the loop that injects faults from it. */
 
-import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
-import type { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import type { ProcessCluster } from '../../tools/testing/process-cluster.ts';
+import type { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { oneOf } from '../fuzz/random.ts';
 import { setDiskFaults } from './disk/faulty-disk.ts';
 import {

@@ -1,7 +1,8 @@
 /** Entry point of `npm run chaos`. */
-import { networkPresets, parseNetwork } from '../../proto/model/network.ts';
+
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
+import { networkPresets, parseNetwork } from '../../tools/testing/network.ts';
 import { summarizeViolations } from '../support/evidence.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import { type ChaosResult, runChaos } from './chaos-run.ts';
 import { faults as faultsByName } from './injector.ts';
 import { optionalWorkloads } from './workloads/catalog.ts';

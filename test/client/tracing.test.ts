@@ -11,8 +11,8 @@ import {
   TracerProvider,
 } from '@opentelemetry/sdk-trace';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { nextRecord, readAll } from './support/records.ts';
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;

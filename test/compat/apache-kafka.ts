@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { TestContext } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import type { Java } from './toolchains.ts';
 
 /** Fits Kafka on one small node, and removes the delays that make its responses depend on timing. */

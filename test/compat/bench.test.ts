@@ -1,8 +1,8 @@
 /** `highwater bench --kafka` against Apache Kafka. */
 import { expect, it } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
-import { KafkaClient } from '../../client/kafka/kafka-client.ts';
 import { metadataApi } from '../../proto/kafka/messages/records.ts';
+import { KafkaClient } from '../../tools/shared/kafka-client/kafka-client.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { briefly, runBench } from '../support/run-bench.ts';
 import { startKafka } from './apache-kafka.ts';
 import { Java, skipWithout } from './toolchains.ts';

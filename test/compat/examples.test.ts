@@ -3,9 +3,9 @@ import { cp, mkdir, mkdtemp, rm, symlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { installNpm, installPython, Java, runCommand, skipWithout } from './toolchains.ts';
 
 const examples = packagePath('docs/examples/kafka');

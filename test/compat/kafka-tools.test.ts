@@ -3,10 +3,10 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { leaderRateSetting } from '../../proto/model/broker-settings.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { startKafka } from './apache-kafka.ts';
 import { Java, skipWithout } from './toolchains.ts';
 

@@ -1,7 +1,7 @@
 /** Offset commits of librdkafka that name a member only in part. */
 import { expect, it } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { installPython, runCommand, skipWithout } from './toolchains.ts';
 
 it.for([

@@ -3,10 +3,10 @@ import { spawn } from 'node:child_process';
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { findCoordinatorApi } from '../../proto/kafka/messages/groups.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { KafkaTestClient } from '../support/kafka-client.ts';
 import { installNpm } from './toolchains.ts';
 

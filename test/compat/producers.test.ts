@@ -2,9 +2,9 @@
 import { connect as connectSocket } from 'node:net';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { readFinalLog } from '../chaos/workloads/optional-workload.ts';
 import { installPython, runCommand, skipWithout } from './toolchains.ts';
 

@@ -2,9 +2,9 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { Java, skipWithout } from './toolchains.ts';
 
 const pemPath = (name: string) => packagePath(`test/proto/link/node/certificates/${name}`);

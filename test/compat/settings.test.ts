@@ -1,8 +1,8 @@
 /** Gives real topic definitions to Highwater through librdkafka. */
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { createTopicsApi, describeConfigsApi } from '../../proto/kafka/messages/admin.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { KafkaTestClient } from '../support/kafka-client.ts';
 import { startKafka } from './apache-kafka.ts';
 import { installPython, Java, runCommand, skipWithout } from './toolchains.ts';

@@ -5,7 +5,7 @@ import { encodeRecords, record } from '../../proto/metadata/records.ts';
 import { featureLevels } from '../../proto/model/feature-levels.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../tools/testing/virtual/virtual-time.ts';
 import { registered, theCluster } from '../proto/metadata/metadata-builders.ts';
 
 /** Broker 1 is registered, under epoch 1. */

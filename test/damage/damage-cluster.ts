@@ -6,11 +6,11 @@ import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
-import { until } from '../../broker/testing/cluster-view.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { createNodeConfig } from '../../proto/model/node-settings.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
+import { ProcessNode } from '../../tools/testing/process-node.ts';
 
 const roles = ['broker,controller', 'broker', 'controller', 'controller'];
 

@@ -2,8 +2,8 @@
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { type DamageKind, damageKinds } from '../support/file-damage.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import { DamageCluster } from './damage-cluster.ts';
 import { prepareData, runTrial } from './trials.ts';
 

@@ -1,10 +1,10 @@
 /** Writes a cluster's data once, and then damages one fresh copy of it for each seed. */
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { until } from '../../broker/testing/cluster-view.ts';
-import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import type { Client } from '../../client/index.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
+import type { ProcessNode } from '../../tools/testing/process-node.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { oneOf } from '../fuzz/random.ts';
 import {
   type DamageKind,

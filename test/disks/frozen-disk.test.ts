@@ -3,7 +3,7 @@
  * appears paused, depending on which operation hits the disk first.
  */
 import { expect, test } from 'vitest';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
+import { until, waitForLeader } from '../../tools/testing/cluster-view.ts';
 import { expectLogsVerify, startDiskCluster } from './disk-cluster.ts';
 import { startProduceWorkload, topic } from './produce-workload.ts';
 

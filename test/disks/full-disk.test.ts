@@ -1,7 +1,7 @@
 /** The documented ways out of a full disk must work without losing acknowledged records. */
 import { expect, test } from 'vitest';
-import { until } from '../../broker/testing/cluster-view.ts';
 import type { Producer } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { expectLogsVerify, restart, startDiskCluster } from './disk-cluster.ts';
 import { startProduceWorkload } from './produce-workload.ts';
 

@@ -3,8 +3,8 @@
  * commits a group offset. It records what was acknowledged, for checking later.
  */
 import { expect } from 'vitest';
-import { readReplica, until } from '../../broker/testing/cluster-view.ts';
 import type { Client, Producer } from '../../client/index.ts';
+import { readReplica, until } from '../../tools/testing/cluster-view.ts';
 
 const compacted = { topic: 'latest', partition: 0 };
 const group = 'readers';

@@ -1,6 +1,6 @@
 /** A topic replicated to every node, with a continuous writer for each partition. */
 
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import type { DiskCluster } from './disk-cluster.ts';
 

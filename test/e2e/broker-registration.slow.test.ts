@@ -3,12 +3,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
-import { startCluster } from '../../broker/testing/cluster.ts';
-import { createFaultyRuntime } from '../../broker/testing/faults/faulty-runtime.ts';
 import { connect } from '../../client/index.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
+import { createFaultyRuntime } from '../../tools/testing/faults/faulty-runtime.ts';
 import { singleNodeConfig, startSingleNode } from '../broker/main/single-node.ts';
 
 const readinessOf = (node: RunningNode) => expect.poll(() => node.broker?.readiness());

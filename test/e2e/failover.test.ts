@@ -1,9 +1,9 @@
 /** Smoke tests of failover. `test/integration` has the thorough ones. */
 import { describe, expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
-import { waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
+import { waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { valuesOf } from '../client/support/records.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { withCluster } from '../support/with-cluster.ts';

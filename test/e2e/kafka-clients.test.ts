@@ -1,11 +1,11 @@
 /** kafkajs against a real cluster. Other Kafka clients run in `test/compat`. */
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { produceApi } from '../../proto/kafka/messages/records.ts';
 import { unsequenced } from '../../proto/records/batch-builder.ts';
 import { gzipCodec } from '../../proto/records/compression/gzip.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 import { produceRequest } from '../broker/listeners/kafka/records-fixture.ts';
 import { batchOfSize } from '../proto/records/records.ts';
 import { KafkaTestClient } from '../support/kafka-client.ts';

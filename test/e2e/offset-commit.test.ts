@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
 import { groupService } from '../../proto/generated/highwater/v1/group.ts';
 import { partitionNumber, type TopicId } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { liveHeapBytes } from '../support/live-heap.ts';
 
 describe('offset commits by non-members', () => {

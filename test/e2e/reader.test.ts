@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect, type ReadRecord } from '../../client/index.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 
 let cluster: Cluster;
 let hw: Client;

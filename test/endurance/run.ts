@@ -2,8 +2,7 @@
 import { copyFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../broker/testing/cluster-view.ts';
-import { formatFigure } from '../../client/cli/report/figures.ts';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { type Client, connect } from '../../client/index.ts';
 import {
   groupsTopic,
@@ -12,9 +11,10 @@ import {
   transactionsTopic,
 } from '../../proto/metadata/topic-name.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { formatFigure } from '../../tools/shared/report/figures.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';
 import { ProcessCluster, type ProcessNode } from '../support/process-cluster.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import { clientTls, tlsSettings } from './tls.ts';
 import { Traffic } from './traffic.ts';
 import { type Gauge, judgeTrend } from './trends.ts';

@@ -2,8 +2,8 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { until } from '../../broker/testing/cluster-view.ts';
 import type { Client } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 
 const partitions = 24;
 const recordsPerSend = 4;

@@ -4,8 +4,8 @@
  */
 import { randomUUID } from 'node:crypto';
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
-import { until } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect, HighwaterError } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { clientTls } from './tls.ts';
 
 const brokers = process.argv.slice(2);

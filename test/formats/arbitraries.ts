@@ -9,7 +9,7 @@ import {
   enumText,
   isOptional,
   parseAnnotations,
-} from '../../proto/codegen/type-mapping.ts';
+} from '../../tools/build/codegen/type-mapping.ts';
 
 const directory = fileURLToPath(new URL('../../proto/schema', import.meta.url));
 export const schema = new protobuf.Root();

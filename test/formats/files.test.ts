@@ -20,7 +20,7 @@ import { type LeaderEpoch, type Offset, offset, revision } from '../../proto/mod
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../proto/records/batch-header.ts';
 import { loggerTo } from '../../proto/runtime/node/pino-logger.ts';
-import { VirtualTime } from '../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../tools/testing/virtual/virtual-time.ts';
 import { manifestWriter, sampleManifest } from '../broker/tiering/fixtures.ts';
 import { anyBytes, anyText, between, few, forAll, optional } from './arbitraries.ts';
 

@@ -1,5 +1,5 @@
 /** Entry point of `npm run fuzz`. */
-import { parseToolOptions } from '../support/tool-options.ts';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { fuzzTargets } from './registry.ts';
 import { FuzzFailure, runFuzz } from './runner.ts';
 

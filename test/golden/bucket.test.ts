@@ -1,8 +1,8 @@
 /** A backup must stay restorable by every later version. */
 
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../support/backup-commands.ts';
 import { capturedLevels, loadCapture, unpackFiles } from './archive.ts';

@@ -1,6 +1,6 @@
-import { freePorts } from '../../broker/testing/free-ports.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
+import { ProcessNode } from '../../tools/testing/process-node.ts';
 import { writeCoordinatorState } from './coordinator-state.ts';
 
 /** What the node acknowledged, and so what its directory must contain. */

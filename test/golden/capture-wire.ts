@@ -2,8 +2,8 @@
  * Captures peer link traffic during bootstrap, replication, elections and a controller transfer.
  */
 import { createServer, connect as dial, type Server, type Socket } from 'node:net';
-import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
+import { waitForLeader } from '../../tools/testing/cluster-view.ts';
 import { capture, capturedIds, voters } from './captured-cluster.ts';
 
 /** One connection: the bytes that the dialing node sent (`there`) and received (`back`). */

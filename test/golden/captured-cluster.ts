@@ -2,8 +2,8 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts } from '../../broker/testing/free-ports.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
+import { ProcessNode } from '../../tools/testing/process-node.ts';
 
 /** Which addresses to proxy, and the workload to run. */
 export interface Capture {

@@ -4,10 +4,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { readReplica } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { readReplica } from '../../tools/testing/cluster-view.ts';
 import { capturedLevels, loadCapture, type PackedFiles, unpackFiles } from './archive.ts';
 import {
   createNode,

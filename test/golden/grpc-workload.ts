@@ -1,7 +1,6 @@
 /** A workload that calls every public gRPC method, including some calls that fail. */
 
 import { once } from 'node:events';
-import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
@@ -13,6 +12,7 @@ import { offset, revision } from '../../proto/model/offset.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import type { RpcChannel } from '../../proto/runtime/rpc.ts';
+import { waitForLeader } from '../../tools/testing/cluster-view.ts';
 
 const topic = 'golden';
 const topicPartition = { topic, partition: 0 };

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../support/backup-commands.ts';
 import { readTree } from '../support/read-tree.ts';

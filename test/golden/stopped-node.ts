@@ -12,11 +12,11 @@ import {
   decodeProducers,
 } from '../../broker/storage/log-metadata.ts';
 import { decodeNumber, logTables } from '../../broker/storage/log-store.ts';
-import { readReplica, until } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { readReplica, until } from '../../tools/testing/cluster-view.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { createNode } from './capture-node.ts';
 

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { root } from '../support/repository.ts';
 
 interface ImageConfig {

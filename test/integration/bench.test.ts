@@ -2,8 +2,8 @@
 import { readdir } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { password, startLoginNode } from '../broker/security/login/login-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { briefly, runBench, startBench } from '../support/run-bench.ts';

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { text as textOf } from 'node:stream/consumers';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 import { builtCommand } from '../support/built-command.ts';
 
 let cluster: Cluster;

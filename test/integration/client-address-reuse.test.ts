@@ -1,8 +1,8 @@
 /** Client behaviour when a broker's address is taken over by a different node. */
 import dns from 'node:dns';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/connect.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { startSingleNode } from '../broker/main/single-node.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 

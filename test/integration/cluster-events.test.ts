@@ -1,7 +1,7 @@
 /** The cluster event stream across broker and controller failures. */
 import { describe, expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { type ClusterEvent, connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 
 describe('cluster event journal', () => {
   it('keeps streaming in order and without duplicates as each node is isolated', async () => {

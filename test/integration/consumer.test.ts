@@ -1,6 +1,5 @@
 /** Consumer features against a real cluster: patterns, pausing, handler errors and commits. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import {
   type Client,
   type Consumer,
@@ -8,6 +7,7 @@ import {
   connect,
   type ReadRecord,
 } from '../../client/index.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 
 let cluster: Cluster;
 let hw: Client;

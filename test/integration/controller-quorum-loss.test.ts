@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 
 it('a broker stays ready but reports lost controller contact when the quorum is down', async () => {
   await using cluster = await startCluster({ nodes: 3, settings: { 'session-ms': '1000' } });

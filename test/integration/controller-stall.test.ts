@@ -1,8 +1,8 @@
 /** Pauses the active controller's process briefly and checks that no leadership or ISR changes. */
 import { expect, test } from 'vitest';
-import { waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import type { Client } from '../../client/index.ts';
+import { waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { withCluster } from '../support/with-cluster.ts';
 
 const partitions = 12;

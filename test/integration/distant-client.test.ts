@@ -1,8 +1,8 @@
 /** A client with default settings, 200 ms from a real broker. */
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { longLink } from '../support/rpc/long-link.ts';
 
 const MiB = 1024 * 1024;

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 
 let cluster: Cluster;
 let hw: Client;

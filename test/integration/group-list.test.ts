@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 
 test('groups.list() returns every group during a coordinator failover', async () => {
   await using cluster = await startCluster({ nodes: 3 });

@@ -9,8 +9,8 @@ import {
   readReplica,
   until,
   waitForLeader,
-} from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
+} from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { withCluster } from '../support/with-cluster.ts';
 

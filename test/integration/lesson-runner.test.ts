@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdir } from 'node:fs/promises';
 import { expect, it, onTestFinished } from 'vitest';
-import { until } from '../../broker/testing/cluster-view.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { processesUsing, type RunningDev, startDev } from '../browser/dev-process.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 

@@ -1,7 +1,7 @@
 /** A slow replica says nothing about a lesson's claim. */
 import { expect, it } from 'vitest';
-import { type Lesson, playLesson } from '../../broker/tools/demo/lesson.ts';
-import { Probes, verifyReplicas } from '../../broker/tools/demo/probes.ts';
+import { type Lesson, playLesson } from '../../tools/demo/lessons/harness/lesson.ts';
+import { Probes, verifyReplicas } from '../../tools/demo/lessons/harness/probes.ts';
 
 const lesson: Lesson = {
   takeaway: '',

@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 
 let cluster: Cluster;
 beforeAll(async () => {
@@ -15,7 +15,7 @@ function lock(...args: string[]) {
   const env = { ...process.env, HIGHWATER_BROKERS: cluster.brokers.join(',') };
   const child = spawn(
     process.execPath,
-    [packagePath('dist/broker/tools/cli/highwater.cjs'), 'lock', ...args],
+    [packagePath('dist/tools/cli/highwater.cjs'), 'lock', ...args],
     { env },
   );
   onTestFinished(() => void child.kill('SIGKILL'));

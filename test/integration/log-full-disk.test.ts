@@ -14,7 +14,7 @@ import { silentLogger } from '../../proto/runtime/logger.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import { MemoryKeyValueStorage } from '../../proto/virtual/memory-key-value.ts';
+import { MemoryKeyValueStorage } from '../../tools/testing/virtual/memory-key-value.ts';
 import { batch } from '../broker/storage/batches.ts';
 import { keyOf } from '../broker/storage/log-world.ts';
 

@@ -6,9 +6,9 @@ import { mkdtemp, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
+import { until, waitForLeader } from '../../tools/testing/cluster-view.ts';
 
 const settings = {
   'session-ms': '10000',

@@ -5,9 +5,9 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/index.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { singleNodeConfig } from '../broker/main/single-node.ts';
 
 const snapshots = { everyBytes: 20_000, trailingBytes: 0, chunkBytes: 16_000 };

@@ -212,7 +212,7 @@ describe('the client package', () => {
       (path) => path.endsWith('.ts') && readFileSync(join(types, path), 'utf8').includes('// @ts-'),
     );
     expect(ignoring.map((path) => `types/${path}`).toSorted()).toEqual([
-      'types/proto/codegen/runtime.d.ts',
+      'types/proto/protobuf/codec-runtime.d.ts',
       'types/proto/rpc/grpc/connector.d.ts',
     ]);
   });
@@ -242,7 +242,7 @@ describe('the installed package', () => {
 
   it('benchmarks a cluster of its own without /proc, and leaves only the report', async () => {
     const empty = mkdtempSync(join(deployed, 'bench-'));
-    const program = join(folder, 'node_modules/highwater/dist/broker/tools/cli/highwater.cjs');
+    const program = join(folder, 'node_modules/highwater/dist/tools/cli/highwater.cjs');
     const bench = `TMPDIR=$PWD '${process.execPath}' '${program}' bench --own-cluster --quick --acks all --report r.html`;
     const hideProc = ['--user', '--map-root-user', '--mount', 'sh', '-c'];
     // Only Linux has /proc, and not every container may hide it.
@@ -267,7 +267,7 @@ describe('the installed package', () => {
   it.each(['index.html', 'app.js', 'app.css', 'icon.svg', 'lab.html'])(
     'includes the web console file %s',
     (name) => {
-      const installed = join(folder, 'node_modules/highwater/dist/client/console', name);
+      const installed = join(folder, 'node_modules/highwater/dist/tools/console/web', name);
       expect(existsSync(installed)).toBe(true);
     },
   );

@@ -2,7 +2,7 @@
 import type { Http2Server } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { grpcProxy } from '../golden/grpc-proxy.ts';
 
 export async function proxiedNode(): Promise<{ address: string; proxy: Http2Server }> {

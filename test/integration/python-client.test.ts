@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 
 const schema = fileURLToPath(new URL('../../proto/schema', import.meta.url));
 const program = fileURLToPath(new URL('./python-client.py', import.meta.url));

@@ -2,8 +2,8 @@ import { mkdtemp, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { runCommand } from '../compat/toolchains.ts';
 
 it('the commands of "Secure a cluster" lead to a service that sees only its own topic', {
@@ -15,7 +15,7 @@ it('the commands of "Secure a cluster" lead to a service that sees only its own 
   const [clients = '', peers, http] = (await freePorts(3)).map((port) => `127.0.0.1:${port}`);
   const script = [
     `export XDG_CONFIG_HOME=$PWD/config PATH=$PWD:$PATH HIGHWATER_LISTEN=${clients} HIGHWATER_PEER_LISTEN=${peers} HIGHWATER_QUORUM=1@${peers} HIGHWATER_HTTP_LISTEN=${http}`,
-    `ln -s '${packagePath('dist/broker/tools/cli/highwater.cjs')}' highwater`,
+    `ln -s '${packagePath('dist/tools/cli/highwater.cjs')}' highwater`,
     `trap 'kill $!; wait' EXIT`,
     ...Array.from(guide.matchAll(/```sh\n(.*?)```/gs), ([, commands]) => `echo STEP\n${commands}`),
   ]

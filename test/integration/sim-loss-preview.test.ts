@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { clusterElectCommand } from '../../client/cli/commands/cluster-elect.ts';
-import { topicAlterCommand } from '../../client/cli/commands/topic.ts';
+import { clusterElectCommand } from '../../tools/cli/commands/cluster-elect.ts';
+import { topicAlterCommand } from '../../tools/cli/commands/topic.ts';
 import { runSimulated } from '../client/support/run-command.ts';
 import { startCluster } from '../sim/scenarios/setup.ts';
 

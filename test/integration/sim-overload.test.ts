@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { readGroups } from '../../broker/console/group-pages.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { nodeId } from '../../proto/model/ids.ts';
+import { readGroups } from '../../tools/console/server/group-pages.ts';
 import { connectClient, createCluster } from '../sim/scenarios/setup.ts';
 
 describe('slow controllers flooded with admin requests', () => {

@@ -3,8 +3,8 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect, type Producer } from '../../client/index.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 
 const topic = 'orders';
 const sent: string[] = [];

@@ -3,8 +3,8 @@
  * under 500 ms; the timings are printed, not asserted.
  */
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 
 const rounds = 7;
 

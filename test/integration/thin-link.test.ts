@@ -1,7 +1,7 @@
 /** A real client on a link that needs 18 seconds for one batch. */
 import { expect, it } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { nextRecord } from '../client/support/records.ts';
 
 it('a client keeps its connections while probes and keepalives wait behind records', async () => {

@@ -1,9 +1,9 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { type Cluster, startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { type Cluster, startCluster } from '../../tools/testing/cluster.ts';
 
 const record = { topic: 'ledger', value: '10' };
 let cluster: Cluster;
@@ -22,7 +22,7 @@ beforeAll(async () => {
 
 async function transaction(...args: string[]): Promise<string> {
   const env = { ...process.env, HIGHWATER_BROKERS: cluster.brokers.join(',') };
-  const program = packagePath('dist/broker/tools/cli/highwater.cjs');
+  const program = packagePath('dist/tools/cli/highwater.cjs');
   return (await promisify(execFile)(process.execPath, [program, 'transaction', ...args], { env }))
     .stdout;
 }

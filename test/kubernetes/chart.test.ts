@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { runCommand } from '../compat/toolchains.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
 import { allFeatures, chartPath, createCertificates, findWorkload, render } from './chart.ts';

@@ -1,6 +1,6 @@
 /** The `npm run mutants` command. */
 import { spawnSync } from 'node:child_process';
-import { parseToolOptions } from '../support/tool-options.ts';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { getHarness, type Harness, harnesses } from './harnesses.ts';
 import { readKills, saveKills, tryKill, type Verdict } from './kills.ts';
 import { mutants } from './mutants.ts';

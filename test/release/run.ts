@@ -12,9 +12,9 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { resultsPath } from '../support/evidence.ts';
 import { root } from '../support/repository.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import { countSeeds, type StepResult, summarize } from './results.ts';
 import { skippedLine } from './skip-reporter.ts';
 import { nightlySuites, releaseSuites, type Step, type Suite } from './suites.ts';

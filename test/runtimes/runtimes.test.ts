@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it, type TestContext } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { readProjectFile } from '../support/repository.ts';
 import { runtimeProgram, runtimeVersions } from '../support/runtimes.ts';
 

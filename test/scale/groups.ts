@@ -1,7 +1,8 @@
 /** Many groups behind one address, each with a member that receives and commits every record. */
-import { until } from '../../broker/testing/cluster-view.ts';
+
 import { type Client, connect } from '../../client/index.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { patienceMs, type ScaleCase } from './scale-case.ts';
 
 /** One for each broker to lead. A consumer connects to each of its leaders, and all run in one process. */

@@ -1,7 +1,7 @@
 /** Far more written partitions than a node has file descriptors. */
 import { deepStrictEqual, strictEqual } from 'node:assert';
-import { until } from '../../broker/testing/cluster-view.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { patienceMs, type ScaleCase } from './scale-case.ts';
 
 const partitionsPerTopic = limits.maxChangePartitions;

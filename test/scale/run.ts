@@ -1,11 +1,11 @@
 /** Entry point of `npm run test:scale`. */
 import { copyFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../../broker/testing/cluster-view.ts';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { evidenceDirectory } from '../support/evidence.ts';
 import { ProcessCluster, type ProcessNode } from '../support/process-cluster.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import { connections } from './connections.ts';
 import { groups } from './groups.ts';
 import { partitions } from './partitions.ts';

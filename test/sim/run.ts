@@ -4,8 +4,8 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import { evidenceDirectory } from '../support/evidence.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import { nothingLeftOut, type ReduciblePart, reducibleParts } from './cluster/reduction.ts';
 import {
   everyFeature,

@@ -5,7 +5,7 @@ import { type Activity, trackActivities } from '../../proto/runtime/activity.ts'
 import { projectFiles, readProjectFile, root } from '../support/repository.ts';
 import { observePreemptions } from './world.ts';
 
-const product = /^(broker|client|controller|proto)\/.*\.ts$/;
+const product = /^(broker|client|controller|proto|tools)\/.*\.ts$/;
 const schedulerItself = /^proto\/runtime\/(scheduler|sliced-work)\.ts$/;
 const checks = /\.mustYield\(|\brunSteps\(|\.preempt\?\.\(/g;
 /** A recurring job is triggered from anywhere, so its name identifies it. */

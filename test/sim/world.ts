@@ -3,9 +3,9 @@
  * event. All randomness comes from one seed and is forked by label, so an extra draw in one
  * subsystem does not affect the others. Changing a label changes what every seed does.
  */
-import { MemoryNetwork } from '../../proto/virtual/link/memory-network.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
-import { VirtualTime } from '../../proto/virtual/virtual-time.ts';
+import { MemoryNetwork } from '../../tools/testing/virtual/link/memory-network.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
+import { VirtualTime } from '../../tools/testing/virtual/virtual-time.ts';
 
 /** Runs after every event and throws a `Violation` if its invariant is broken. */
 export interface Checker {

@@ -2,9 +2,9 @@
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { readReplica, until, waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import type { Acks } from '../../client/index.ts';
+import { readReplica, until, waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { type ClusterFixture, withCluster } from '../support/with-cluster.ts';
 

@@ -3,9 +3,9 @@
  * also loses its unflushed data.
  */
 import { describe, expect, test } from 'vitest';
-import { waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import type { Acks } from '../../client/index.ts';
+import { waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { withCluster } from '../support/with-cluster.ts';
 

@@ -2,8 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { parseSegmentFileName } from '../../broker/storage/segment/segment-files.ts';
-import { until } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { ProcessCluster, type ProcessNode } from '../support/process-cluster.ts';
 
 const keys = 10_000_000;

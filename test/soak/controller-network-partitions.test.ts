@@ -4,8 +4,8 @@
  */
 import { readFile } from 'node:fs/promises';
 import { expect, test } from 'vitest';
-import { until } from '../../broker/testing/cluster-view.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { checkRegisters } from '../support/linearizability.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import { RegisterClients } from '../support/register-clients.ts';

@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process';
 import { rm } from 'node:fs/promises';
 import { describe, expect, test } from 'vitest';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import type { Client } from '../../client/index.ts';
+import { until, waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { builtCommand } from '../support/built-command.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { MetadataWriter } from '../support/metadata-writer.ts';

@@ -1,7 +1,7 @@
 /** What a new user tries first, in full and repeated: the README, its buttons and every lesson. */
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { lessons } from '../../broker/tools/demo/lesson-table.ts';
+import { lessons } from '../../tools/demo/lessons/lesson-table.ts';
 import { killLeader, recover, shrinkIsr, startTraffic } from '../browser/demo-buttons.ts';
 import { startDev } from '../browser/dev-process.ts';
 import {

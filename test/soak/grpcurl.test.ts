@@ -3,7 +3,7 @@ import { exec, spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 
 const page = readFileSync(new URL('../../docs/client/other-languages.md', import.meta.url), 'utf8');
 const commands = page.replaceAll('\\\n', '').match(/^grpcurl .*/gm) ?? [];

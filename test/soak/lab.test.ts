@@ -4,10 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type { CDPSession } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
-import { encodeScenario } from '../../client/console/lab/core/scenarios.ts';
-import { labLimits, type TimedAction } from '../../proto/console/lab.ts';
-import { defaultScenario } from '../../proto/console/lab-scenario.ts';
 import { packagePath, packageVersion } from '../../proto/runtime/node/package-files.ts';
+import { labLimits, type TimedAction } from '../../tools/demo/lab/messages.ts';
+import { encodeScenario } from '../../tools/demo/lab/page/core/scenarios.ts';
+import { defaultScenario } from '../../tools/demo/lab/scenario.ts';
 import { browserPath, launch, openPage } from '../browser/open-browser.ts';
 
 /** A stream, and in every minute a crash and an isolation of another broker. */
@@ -41,7 +41,7 @@ it.skipIf(browserPath === undefined || process.platform !== 'linux')(
     onTestFinished(() => browser.close());
     const session = await browser.newBrowserCDPSession();
     const scenario = { ...defaultScenario(packageVersion()), actions };
-    const file = pathToFileURL(packagePath('dist/client/console/lab.html')).href;
+    const file = pathToFileURL(packagePath('dist/tools/console/web/lab.html')).href;
     const url = `${file}#scenario=${encodeScenario(scenario)}`;
     const { page, errors } = await openPage(browser, url, { width: 1366, height: 800 });
     await page.locator('.network').waitFor();

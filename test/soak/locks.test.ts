@@ -1,10 +1,10 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { locksTopicPartitions } from '../../broker/coordinator/lock/core/lock-table.ts';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
 import { locksTopic } from '../../proto/metadata/topic-name.ts';
 import { internalPartition } from '../../proto/records/internal-partition.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import { until, waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { type LockWorkload, startLockWorkload } from '../chaos/workloads/locks.ts';
 import { contendedLock, guardedTopic } from '../support/locks/contender.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';

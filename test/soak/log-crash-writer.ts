@@ -15,7 +15,7 @@ import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { batch } from '../broker/storage/batches.ts';
 import { LossyFileSystem } from '../support/lossy/lossy-file-system.ts';
 import { lossyKeyValueOpener } from '../support/lossy/lossy-key-value.ts';

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
 
 const kills = Number(process.env['KILLS'] ?? 100);

@@ -1,9 +1,9 @@
 /** Routine maintenance under a continuous write load must fail no send and lose no record. */
 import { describe, expect, test } from 'vitest';
-import { partitionInfo, until, waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
-import { clusterRemoveCommand } from '../../client/cli/commands/cluster-remove.ts';
-import { clusterSpreadCommand } from '../../client/cli/commands/cluster-spread.ts';
+import { clusterRemoveCommand } from '../../tools/cli/commands/cluster-remove.ts';
+import { clusterSpreadCommand } from '../../tools/cli/commands/cluster-spread.ts';
+import { partitionInfo, until, waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { runJson } from '../client/support/run-command.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { withCluster } from '../support/with-cluster.ts';

@@ -2,9 +2,9 @@
  * Network partitions between real nodes, injected by proxies. Clients can still reach every node.
  */
 import { describe, expect, test } from 'vitest';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
 import { connect } from '../../client/index.ts';
+import { until, waitForLeader } from '../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 import { type ClusterFixture, withCluster } from '../support/with-cluster.ts';
 

@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { startCluster } from '../../broker/testing/cluster.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { connect } from '../../client/connect.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { readProjectFile } from '../support/repository.ts';
 
 const isInstalled = ['prometheus', 'promtool'].every(

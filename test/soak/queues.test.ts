@@ -1,7 +1,7 @@
 /** Long jobs on real processes with default settings. */
 import { setTimeout } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { until } from '../../broker/testing/cluster-view.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import { withCluster } from '../support/with-cluster.ts';
 
 const jobMs = 60_000;

@@ -2,17 +2,17 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { freePorts } from '../../broker/testing/free-ports.ts';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
-import { ShardedCluster } from '../../broker/testing/sharded-cluster.ts';
-import { SteadyWriter } from '../../broker/testing/steady-writer.ts';
-import type { Command } from '../../client/cli/command.ts';
-import { clusterHealthCommand } from '../../client/cli/commands/cluster-health.ts';
-import { clusterRemoveCommand } from '../../client/cli/commands/cluster-remove.ts';
-import { clusterReplaceCommand } from '../../client/cli/commands/cluster-replace.ts';
-import { clusterSpreadCommand } from '../../client/cli/commands/cluster-spread.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { clusterHealthCommand } from '../../tools/cli/commands/cluster-health.ts';
+import { clusterRemoveCommand } from '../../tools/cli/commands/cluster-remove.ts';
+import { clusterReplaceCommand } from '../../tools/cli/commands/cluster-replace.ts';
+import { clusterSpreadCommand } from '../../tools/cli/commands/cluster-spread.ts';
+import type { Command } from '../../tools/shared/command-line/command.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
+import { ProcessNode } from '../../tools/testing/process-node.ts';
+import { ShardedCluster } from '../../tools/testing/sharded-cluster.ts';
+import { SteadyWriter } from '../../tools/testing/steady-writer.ts';
 import { runJson } from '../client/support/run-command.ts';
 import { expectReplicated } from '../support/expect-replicated.ts';
 

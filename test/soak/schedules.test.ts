@@ -1,8 +1,8 @@
 import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished } from 'vitest';
-import { until, waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
+import { until, waitForLeader } from '../../tools/testing/cluster-view.ts';
 import { bundleProgram } from '../support/bundle-program.ts';
 import { ProcessCluster } from '../support/process-cluster.ts';
 import { auditSchedule, everySecond } from '../support/schedule-audit.ts';

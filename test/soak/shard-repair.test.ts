@@ -2,9 +2,9 @@
 import { mkdir, readdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { ShardedCluster } from '../../broker/testing/sharded-cluster.ts';
-import { clusterReplaceCommand } from '../../client/cli/commands/cluster-replace.ts';
 import { connect } from '../../client/index.ts';
+import { clusterReplaceCommand } from '../../tools/cli/commands/cluster-replace.ts';
+import { ShardedCluster } from '../../tools/testing/sharded-cluster.ts';
 import { runText } from '../client/support/run-command.ts';
 
 const patiently = { timeout: 60_000 };

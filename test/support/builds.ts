@@ -3,6 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { programOf } from '../../bench/harness/baseline.ts';
 import { connect, HighwaterError } from '../../client/index.ts';
 import { builtCommand } from './built-command.ts';
 import { toolsPath } from './conda.ts';
@@ -34,8 +35,8 @@ export const thisBuild: Build = {
 /** Undefined if it has not been built, or if the build is of another commit. */
 export function previousVersion(): Build | undefined {
   const checkout = join(toolsPath, 'previous-version');
-  const command = join(checkout, 'dist/broker/tools/cli/highwater.cjs');
-  if (!existsSync(command)) return undefined;
+  if (!existsSync(join(checkout, 'dist/highwater-client'))) return undefined;
+  const command = programOf(checkout);
   const head = spawnSync('git', ['rev-parse', 'HEAD'], { cwd: checkout, encoding: 'utf8' });
   if (!head.stdout.startsWith(previousCommit)) return undefined;
   const library = createRequire(command)(

@@ -2,5 +2,5 @@ import { fileURLToPath } from 'node:url';
 
 /** Path of the compiled `highwater` executable, to be run with `node`. */
 export const builtCommand = fileURLToPath(
-  new URL('../../dist/broker/tools/cli/highwater.cjs', import.meta.url),
+  new URL('../../dist/tools/cli/highwater.cjs', import.meta.url),
 );

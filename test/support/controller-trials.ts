@@ -1,7 +1,7 @@
 /** Trials that replace the active controller once and return the longest write stall in ms. */
 
-import { until } from '../../broker/testing/cluster-view.ts';
 import type { Client } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
 import type { MetadataWriter } from './metadata-writer.ts';
 import type { ProcessCluster } from './process-cluster.ts';
 

@@ -1,8 +1,8 @@
 import { expect } from 'vitest';
-import { readReplica, until } from '../../broker/testing/cluster-view.ts';
-import type { History } from '../../broker/testing/history.ts';
 import type { Client } from '../../client/index.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
+import { readReplica, until } from '../../tools/testing/cluster-view.ts';
+import type { History } from '../../tools/testing/history.ts';
 
 /**
  * Asserts that each replica has every acknowledged record exactly once, in order, and nothing

@@ -1,8 +1,8 @@
 import type { ConnectionOptions } from 'node:tls';
-import { KafkaConnection } from '../../client/kafka/connection.ts';
 import { parseAddress } from '../../proto/model/node-settings.ts';
 import { dialSocket } from '../../proto/runtime/node/node-socket.ts';
-import type { MemoryRpcHost } from '../../proto/virtual/rpc/memory-rpc-network.ts';
+import { KafkaConnection } from '../../tools/shared/kafka-client/connection.ts';
+import type { MemoryRpcHost } from '../../tools/testing/virtual/rpc/memory-rpc-network.ts';
 
 /** A connection that sends Kafka requests exactly as given. Its `socket` takes malformed bytes. */
 export class KafkaTestClient extends KafkaConnection {

@@ -1,5 +1,10 @@
 /** The facts of a small failover: node 1 acknowledges offset 1 alone, dies, and later truncates it. */
-import type { Election, Fact, PartitionState, ReplicaState } from '../../proto/console/lessons.ts';
+import type {
+  Election,
+  Fact,
+  PartitionState,
+  ReplicaState,
+} from '../../tools/console/lesson-messages.ts';
 
 const about = { cluster: '', partition: 'orders/0' };
 

@@ -2,10 +2,10 @@ import { fileURLToPath } from 'node:url';
 import {
   ProcessCluster as BaseCluster,
   type ProcessClusterOptions as BaseOptions,
-} from '../../broker/testing/process-cluster.ts';
+} from '../../tools/testing/process-cluster.ts';
 import { bundleProgram } from './bundle-program.ts';
 
-export type { ProcessNode } from '../../broker/testing/process-node.ts';
+export type { ProcessNode } from '../../tools/testing/process-node.ts';
 
 export interface ProcessClusterOptions extends Omit<BaseOptions, 'program' | 'environment'> {
   /** `lossy`: a killed node loses what it had not flushed. */

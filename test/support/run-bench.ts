@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { onTestFinished } from 'vitest';
-import type { BenchResult, ScenarioRow } from '../../broker/tools/bench/result.ts';
+import type { BenchResult, ScenarioRow } from '../../tools/bench/result.ts';
 import { builtCommand } from './built-command.ts';
 
 /** The least load that still takes every kind of sample. */

@@ -3,11 +3,11 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { until } from '../../broker/testing/cluster-view.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
 import { openObjectStore } from '../../broker/tiering/object-store/open.ts';
 import { parseStorageUrl } from '../../proto/model/storage-url.ts';
 import type { ObjectStore } from '../../proto/runtime/object-store.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
 import { condaProgram } from './conda.ts';
 
 const program = condaProgram('s3', 'weed');

@@ -2,7 +2,7 @@ import { StatePools } from '../../broker/cluster/state-pools.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { internalPartition } from '../../proto/records/internal-partition.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../tools/testing/virtual/virtual-time.ts';
 
 export function createStatePools(image = () => emptyImage, heapBytes?: number): StatePools {
   return new StatePools({ image, heapBytes, clock: new VirtualTime().clock, logger: silentLogger });

@@ -1,10 +1,10 @@
 /** The sweep's cluster: real processes with authentication and a bucket. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ProcessCluster } from '../../broker/testing/process-cluster.ts';
-import type { ProcessNode } from '../../broker/testing/process-node.ts';
 import { type Client, connect, type TopicConfig } from '../../client/index.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
+import type { ProcessNode } from '../../tools/testing/process-node.ts';
 import { basicLogin, Caller, password } from './caller.ts';
 import { operationNamed } from './operations.ts';
 import { encodeCase } from './requests.ts';

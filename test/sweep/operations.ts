@@ -1,10 +1,10 @@
 /** Every operation of both protocols, with its request described in one notation. */
 import protobuf from 'protobufjs';
-import { asBuffer } from '../../proto/codegen/runtime.ts';
-import { parseAnnotations } from '../../proto/codegen/type-mapping.ts';
 import { encodeRequest, maxRequestElements } from '../../proto/kafka/envelope.ts';
 import type { FieldSpec, Fields, KafkaApi } from '../../proto/kafka/schema.ts';
 import { limits } from '../../proto/model/limits.ts';
+import { asBuffer } from '../../proto/protobuf/codec-runtime.ts';
+import { parseAnnotations } from '../../tools/build/codegen/type-mapping.ts';
 import { loadSchema } from '../fuzz/targets/sample-messages.ts';
 import { fieldsIn, kafkaApis, versionsOf } from '../support/kafka-apis.ts';
 import { type PublicMethod, publicMethods } from '../support/public-methods.ts';

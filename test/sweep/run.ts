@@ -4,9 +4,9 @@ import { copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { parseToolOptions } from '../../bench/harness/tool-options.ts';
 import type { Client } from '../../client/index.ts';
 import type { ProcessCluster } from '../support/process-cluster.ts';
-import { parseToolOptions } from '../support/tool-options.ts';
 import {
   compact,
   expectLoaded,

@@ -1,10 +1,10 @@
 /** A cluster that version 0.1.0 formed, and that has to be finalized with the previous version first. */
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { until } from '../../broker/testing/cluster-view.ts';
-import { freePorts } from '../../broker/testing/free-ports.ts';
-import { ProcessNode } from '../../broker/testing/process-node.ts';
 import { connect } from '../../client/index.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
+import { freePorts } from '../../tools/testing/free-ports.ts';
+import { ProcessNode } from '../../tools/testing/process-node.ts';
 import { readFinalLog } from '../chaos/workloads/optional-workload.ts';
 import { loadCapture, unpackFiles } from '../golden/archive.ts';
 import { topic } from '../golden/capture-node.ts';

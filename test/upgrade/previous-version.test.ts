@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { waitForLeader } from '../../broker/testing/cluster-view.ts';
 import { connect } from '../../client/index.ts';
 import { updateFeaturesApi } from '../../proto/kafka/messages/admin.ts';
+import { waitForLeader } from '../../tools/testing/cluster-view.ts';
 import { startDev } from '../browser/dev-process.ts';
 import { startArguments } from '../browser/follow-readme.ts';
 import { readFinalLog } from '../chaos/workloads/optional-workload.ts';

@@ -1,9 +1,9 @@
 /** The whole upgrade from the previous version, with the chaos test's workloads and checks. */
 import { expect, it } from 'vitest';
-import { until } from '../../broker/testing/cluster-view.ts';
-import type { ProcessCluster } from '../../broker/testing/process-cluster.ts';
 import type { Client } from '../../client/index.ts';
-import { SeededRandom } from '../../proto/virtual/seeded-random.ts';
+import { until } from '../../tools/testing/cluster-view.ts';
+import type { ProcessCluster } from '../../tools/testing/process-cluster.ts';
+import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { recoveryTimeoutMs, waitUntilHealthy } from '../chaos/faults/fault.ts';
 import { injectFaults } from '../chaos/injector.ts';
 import { LoadedRun, workloadSettings } from '../chaos/loaded-run.ts';

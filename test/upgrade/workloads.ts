@@ -1,7 +1,7 @@
 /** The features that the chaos workloads leave out, each used by both versions. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCluster } from '../../broker/testing/cluster.ts';
 import { type Client, connect } from '../../client/index.ts';
+import { startCluster } from '../../tools/testing/cluster.ts';
 import { operator } from '../chaos/logins.ts';
 import {
   createWorkloadTopic,

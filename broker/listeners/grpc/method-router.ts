@@ -1,5 +1,5 @@
-import { withRequestLimits } from '../../../proto/codegen/runtime.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { withRequestLimits } from '../../../proto/protobuf/codec-runtime.ts';
 import { checkCallTarget } from '../../../proto/rpc/call-target.ts';
 import { attributeActivity } from '../../../proto/runtime/activity.ts';
 import {

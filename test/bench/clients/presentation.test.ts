@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { presentClients } from '../../../bench/clients/presentation.ts';
-import { resultOfFigures } from '../../broker/tools/bench/results.ts';
+import { resultOfFigures } from '../../tools/bench/results.ts';
 
 describe('the comparison of clients', () => {
   const summary = presentClients(

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { presentComparison } from '../../../bench/compare/presentation.ts';
-import { resultOfFigures } from '../../broker/tools/bench/results.ts';
+import { resultOfFigures } from '../../tools/bench/results.ts';
 
 const present = (rows: Parameters<typeof resultOfFigures>[0]) =>
   presentComparison(resultOfFigures(rows));

@@ -30,7 +30,7 @@ import { type Revision, type Term, term } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import type { RpcRegistry } from '../../../proto/runtime/rpc.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { clusterOf } from '../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { createStatePools } from '../../support/state-pools.ts';

@@ -4,7 +4,7 @@ import { TrafficStats } from '../../../broker/api/traffic.ts';
 import { fetchApi, produceApi } from '../../../proto/kafka/messages/records.ts';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import {
   type LoginNode,
   password,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { ClusterTime } from '../../../broker/cluster/cluster-time.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 
 const hourMs = 3_600_000;
 

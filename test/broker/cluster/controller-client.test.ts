@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { controllerClient } from '../api/api-fixture.ts';
 
 const lost = new HighwaterError('CONNECTION_LOST', 'the stream is closed');

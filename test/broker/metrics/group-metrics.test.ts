@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { ConsumerLagMeter } from '../../../broker/metrics/group-metrics.ts';
 import { createNodeView } from '../../../broker/metrics/node-view.ts';
-import { startCluster } from '../../../broker/testing/cluster.ts';
 import { connect } from '../../../client/connect.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { startCluster } from '../../../tools/testing/cluster.ts';
 
 /** Returns the samples of one metric from all nodes, without the metric's name. */
 async function scrape(addresses: readonly string[], metric: string): Promise<string[]> {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { startCluster } from '../../../broker/testing/cluster.ts';
 import { connect } from '../../../client/index.ts';
+import { startCluster } from '../../../tools/testing/cluster.ts';
 
 describe('node metrics', () => {
   it('counts an offline partition on nodes that do not host it', async () => {

@@ -18,7 +18,7 @@ import { limits } from '../../../proto/model/limits.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import { noPeers } from '../../support/no-peers.ts';

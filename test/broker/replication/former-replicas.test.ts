@@ -4,7 +4,7 @@ import { logName } from '../../../broker/storage/log-key.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import {
   after,
   clusterOf,

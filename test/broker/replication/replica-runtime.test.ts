@@ -4,7 +4,7 @@ import { ReplicaRuntime } from '../../../broker/replication/replica-runtime.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { after, clusterOf, state, topicWith } from '../../proto/metadata/metadata-builders.ts';
 import { createManager } from './support/manager-fixture.ts';
 

@@ -5,7 +5,7 @@ import { ReplicationStreams } from '../../../broker/replication/replication-stre
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { noPeers } from '../../support/no-peers.ts';
 import { scriptedLeader } from './support/scripted-leader.ts';
 

@@ -3,7 +3,6 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { startConsole } from '../../../broker/console/console-backend.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime, type ProcessRuntime } from '../../../broker/main/node-runtime.ts';
 import { AccessControl } from '../../../broker/security/access-control.ts';
@@ -21,6 +20,7 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { createNodeConfig } from '../../../proto/model/node-settings.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
+import { startConsole } from '../../../tools/console/server/start-console.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { endOf, RawClient } from '../../proto/rpc/grpc/raw-client.ts';
 import { singleNodeConfig } from '../main/single-node.ts';

@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { startConsole } from '../../../broker/console/console-backend.ts';
 import { startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { connect } from '../../../client/connect.ts';
 import { hasPeerName } from '../../../proto/link/node/certificate-checks.ts';
+import { startConsole } from '../../../tools/console/server/start-console.ts';
 import { singleNodeConfig } from '../main/single-node.ts';
 
 const pathOf = (file: string) =>

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { ChecksummedStore, checksumTable } from '../../../broker/storage/checksummed-store.ts';
 import type { KeyValueChange } from '../../../proto/runtime/key-value.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 
 const tables = ['a', 'b'];
 const prefixOf = (group: number): Buffer => Buffer.alloc(20, group);

@@ -8,8 +8,8 @@ import {
 } from '../../../broker/storage/data-directory.ts';
 import { clusterId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { brokerEpoch } from '../../../proto/model/offset.ts';
-import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { allOf, failWith, onOperation, onPath, skip } from '../../support/runtime/disk-faults.ts';
 
 const identity = {

@@ -6,7 +6,7 @@ import { LogChanges, logTables } from '../../../broker/storage/log-store.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,

@@ -22,13 +22,13 @@ import {
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { findNode } from '../../../proto/virtual/directory-tree.ts';
-import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
-import type { CrashMode } from '../../../proto/virtual/memory-file.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
-import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { findNode } from '../../../tools/testing/virtual/directory-tree.ts';
+import { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
+import type { CrashMode } from '../../../tools/testing/virtual/memory-file.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../tools/testing/virtual/virtual-clock.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { batch } from './batches.ts';
 
 export const topic = topicId('00000000-0000-4000-8000-000000000001');

@@ -4,7 +4,7 @@ import {
   DownloadCache,
   whenDownloaded,
 } from '../../../broker/tiering/download-cache.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 
 const blockBytes = 100_000;
 

@@ -97,7 +97,7 @@ describe('replica file audit', () => {
     const files = readdirSync(import.meta.dirname).filter((name) => !name.endsWith('.test.ts'));
     for (const name of files)
       expect(readFileSync(join(import.meta.dirname, name), 'utf8')).not.toMatch(
-        /from '.*\/(proto|broker|client|controller)\//,
+        /from '.*\/(proto|broker|client|controller|tools)\//,
       );
   });
 });

@@ -1,8 +1,8 @@
 /** Admin operations used as faults: voter changes, leadership transfers and reassignments. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../../broker/testing/cluster-view.ts';
 import type { Client } from '../../../client/index.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { until } from '../../../tools/testing/cluster-view.ts';
 import { oneOf } from '../../fuzz/random.ts';
 import { type FaultContext, replicationFactor } from './fault.ts';
 

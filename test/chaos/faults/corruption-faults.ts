@@ -18,8 +18,8 @@ import {
 } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../../broker/testing/cluster-view.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { until } from '../../../tools/testing/cluster-view.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { oneOf } from '../../fuzz/random.ts';
 import { addVoter, removeVoter } from './admin-faults.ts';
 import { type FaultContext, othersThan } from './fault.ts';

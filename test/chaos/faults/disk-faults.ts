@@ -1,6 +1,6 @@
 /** Faults that make a disk temporarily slow, full or failing. Flushed data stays intact. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../../broker/testing/cluster-view.ts';
+import { until } from '../../../tools/testing/cluster-view.ts';
 import { oneOf } from '../../fuzz/random.ts';
 import {
   type DiskFaults,

@@ -1,9 +1,9 @@
 /** The fault interface and the helpers that faults share. */
 
-import { until } from '../../../broker/testing/cluster-view.ts';
-import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import type { Client, PartitionInfo } from '../../../client/index.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { until } from '../../../tools/testing/cluster-view.ts';
+import type { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { oneOf } from '../../fuzz/random.ts';
 
 export interface FaultContext {

@@ -7,8 +7,8 @@
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '../../../broker/testing/cluster-view.ts';
-import type { ProcessNode } from '../../../broker/testing/process-node.ts';
+import { until } from '../../../tools/testing/cluster-view.ts';
+import type { ProcessNode } from '../../../tools/testing/process-node.ts';
 import { oneOf } from '../../fuzz/random.ts';
 import { damageKinds, damageRandomFile, findRefusal } from '../../support/file-damage.ts';
 import { operator } from '../logins.ts';

@@ -1,5 +1,5 @@
 /** Generates anomaly-free histories, which the checker's tests then mutate. */
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import type { Operation, Send } from './operation.ts';
 
 export interface CleanHistoryOptions {

@@ -4,9 +4,9 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../client/index.ts';
-import { BatchProducer } from '../../../client/kafka/batch-producer.ts';
-import { KafkaClient } from '../../../client/kafka/kafka-client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { BatchProducer } from '../../../tools/shared/kafka-client/batch-producer.ts';
+import { KafkaClient } from '../../../tools/shared/kafka-client/kafka-client.ts';
 import {
   createWorkloadTopic,
   type RunningWorkload,

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { Client, ReadRecord } from '../../../client/index.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { type Build, thisBuild } from '../../support/builds.ts';
 import { bundleProgram } from '../../support/bundle-program.ts';
 import type { ProcessCluster } from '../../support/process-cluster.ts';

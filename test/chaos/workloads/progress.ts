@@ -1,4 +1,4 @@
-import { until } from '../../../broker/testing/cluster-view.ts';
+import { until } from '../../../tools/testing/cluster-view.ts';
 import type { WorkloadReport } from './optional-workload.ts';
 
 const minActivePercent = 10;

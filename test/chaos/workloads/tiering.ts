@@ -4,7 +4,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
+import type { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { thisBuild } from '../../support/builds.ts';
 import { replicationFactor } from '../faults/fault.ts';
 import { listAssignments, type PartitionAssignment, readAllReplicas } from '../final-checks.ts';

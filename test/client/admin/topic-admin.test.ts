@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
-import { startCluster } from '../../../broker/testing/cluster.ts';
 import type { Client } from '../../../client/client.ts';
 import {
   type Admin,
@@ -8,6 +7,7 @@ import {
   type TopicInfo,
   type TopicSpec,
 } from '../../../client/index.ts';
+import { startCluster } from '../../../tools/testing/cluster.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 import { rejection } from '../support/rejection.ts';
 

@@ -12,7 +12,7 @@ import { EventLoopGuard } from '../../../client/reader/event-loop-guard.ts';
 import type { ReadRecord } from '../../../client/records/read-record.ts';
 import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { orders } from '../support/orders-cluster.ts';
 
 function partition(number: number): OwnedPartition {

@@ -4,7 +4,7 @@ import { deepStrictEqual, ok } from 'node:assert';
 import type { TransformHandler, TransformOptions } from '../../../client/consumer/transform.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 
 export const deadLetter = { topic: 'dead' };

@@ -7,7 +7,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { orders } from '../support/orders-cluster.ts';
 
 const response = {

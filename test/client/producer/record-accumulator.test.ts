@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { Client } from '../../../client/client.ts';
 import { RecordBacklog } from '../../../client/producer/record-backlog.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { nextRecord } from '../support/records.ts';

@@ -3,7 +3,7 @@ import { type Client, openClient } from '../../../client/client.ts';
 import type { Consumer } from '../../../client/consumer/consumer.ts';
 import type { Reader } from '../../../client/reader/reader.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
+import type { VirtualClock } from '../../../tools/testing/virtual/virtual-clock.ts';
 import { FakeCluster } from '../support/fake-cluster.ts';
 
 let cluster: FakeCluster;

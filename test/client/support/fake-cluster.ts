@@ -37,10 +37,10 @@ import { sleep } from '../../../proto/runtime/sleep.ts';
 import {
   type MemoryRpcHost,
   MemoryRpcNetwork,
-} from '../../../proto/virtual/rpc/memory-rpc-network.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
-import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+} from '../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../tools/testing/virtual/virtual-clock.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { FakeFetchStream, failureOf } from './fake-fetch-stream.ts';
 import { FakePartition } from './fake-partition.ts';
 

@@ -1,8 +1,8 @@
 /** Sends the same seeded sequences of requests to Apache Kafka and to Highwater. See README.md. */
 import { expect, it } from 'vitest';
-import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import { findCoordinatorApi } from '../../../proto/kafka/messages/groups.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { startKafka } from '../apache-kafka.ts';
 import { Java, skipWithout } from '../toolchains.ts';

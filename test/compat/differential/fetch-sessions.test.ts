@@ -3,12 +3,12 @@
  * and through a change of leader, which needs two brokers.
  */
 import { expect, it } from 'vitest';
-import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import {
   alterPartitionReassignmentsApi,
   createTopicsApi,
 } from '../../../proto/kafka/messages/admin.ts';
 import { fetchApi, metadataApi, produceApi } from '../../../proto/kafka/messages/records.ts';
+import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { timedBatch } from '../../broker/listeners/kafka/records-fixture.ts';
 import { FetchSessionClient } from '../../support/fetch-session-client.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';

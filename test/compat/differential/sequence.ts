@@ -9,7 +9,7 @@ import { createTopicsApi, deleteTopicsApi } from '../../../proto/kafka/messages/
 import { listOffsetsApi } from '../../../proto/kafka/messages/records.ts';
 import type { Decoded, Encodable, KafkaApi } from '../../../proto/kafka/schema.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { versionsOf } from '../../support/kafka-apis.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 

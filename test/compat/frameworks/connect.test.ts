@@ -2,9 +2,9 @@
 import { appendFile, mkdir, readFile, symlink, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, type TestContext } from 'vitest';
-import { freePorts } from '../../../broker/testing/free-ports.ts';
-import type { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
+import { freePorts } from '../../../tools/testing/free-ports.ts';
+import type { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { withCluster } from '../../support/with-cluster.ts';
 import { Java, skipWithout } from '../toolchains.ts';
 

@@ -2,10 +2,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import { type Client, connect } from '../../../client/index.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { internalPartition } from '../../../proto/records/internal-partition.ts';
+import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { Members, patience } from './members.ts';
 
 const partitions = 6;

@@ -1,10 +1,10 @@
 /** Follows the migration guide from a loaded Apache Kafka, while leaders on both sides and the mirror are killed. */
 import { createInterface } from 'node:readline';
 import { expect, it, onTestFinished } from 'vitest';
-import { freePorts } from '../../../broker/testing/free-ports.ts';
-import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
 import { connect } from '../../../client/index.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
+import { freePorts } from '../../../tools/testing/free-ports.ts';
+import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { runHighwater } from '../../support/backup-commands.ts';
 import { addKafkaBroker, startKafka } from '../apache-kafka.ts';
 import { Java, skipWithout } from '../toolchains.ts';

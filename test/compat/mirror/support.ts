@@ -17,7 +17,7 @@ export function startMirror(
   brokers: string,
   environment: Readonly<Record<string, string>> = {},
 ): MirrorProcess {
-  const program = packagePath('dist/broker/tools/cli/highwater.cjs');
+  const program = packagePath('dist/tools/cli/highwater.cjs');
   const args = [program, 'mirror', 'run', '-b', brokers, ...line.split(' ')];
   const child = spawn(process.execPath, args, { env: { ...process.env, ...environment } });
   const mirror = { child, output: '' };

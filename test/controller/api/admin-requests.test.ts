@@ -6,7 +6,7 @@ import { DecisionQueue } from '../../../controller/state/decision-queue.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { loneController } from '../lone-controller.ts';
 
 /** Returns a function that forwards a DrainBroker request for broker 1. */

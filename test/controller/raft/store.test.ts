@@ -12,8 +12,8 @@ import {
 import { logIndex, term as makeTerm } from '../../../proto/model/offset.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';
 import { runRandomizedStore } from './randomized-store.ts';

@@ -4,7 +4,7 @@ import { openQuorumStore } from '../../../controller/raft/store.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
 import { bootstrapCluster } from '../../../controller/state/bootstrap.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import { voterOf } from '../../scenario/raft/core-cluster.ts';
 

@@ -6,7 +6,7 @@ import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { incarnationId, nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import {
   registered,
   state,

@@ -9,7 +9,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, storageId } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import { loneController } from '../lone-controller.ts';
 

@@ -10,7 +10,7 @@ import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { clusterId, nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { brokerEpoch, logIndex, term } from '../../../proto/model/offset.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
 import {
   nodes,
   registered,

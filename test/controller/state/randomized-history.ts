@@ -10,7 +10,7 @@ import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { Violation } from '../../scenario/replication/violation.ts';
 import { DecisionWorld } from './decision-world.ts';
 import { InvariantChecker } from './invariants.ts';

@@ -2,10 +2,11 @@
  * Attacks all three ports of a real node while a producer writes to it. The node must stay up and
  * ready, keep its memory bounded and lose no record.
  */
-import { readReplica, until } from '../../../broker/testing/cluster-view.ts';
-import { SteadyWriter } from '../../../broker/testing/steady-writer.ts';
+
 import { connect } from '../../../client/index.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
+import { readReplica, until } from '../../../tools/testing/cluster-view.ts';
+import { SteadyWriter } from '../../../tools/testing/steady-writer.ts';
 import { ProcessCluster, type ProcessNode } from '../../support/process-cluster.ts';
 import { seededRandom } from '../random.ts';
 import type { Attack, TargetNode } from './attack.ts';

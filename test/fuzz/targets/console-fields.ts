@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { parseRecordsQuery } from '../../../broker/console/record-pages.ts';
-import { RequestFields } from '../../../broker/console/request-fields.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
+import { parseRecordsQuery } from '../../../tools/console/server/record-pages.ts';
+import { RequestFields } from '../../../tools/console/server/request-fields.ts';
 import type { FuzzTarget } from '../runner.ts';
 
 /** The web console's query strings and forms. */

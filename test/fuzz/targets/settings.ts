@@ -1,6 +1,4 @@
 import assert from 'node:assert/strict';
-import { parsePosition } from '../../../client/cli/arguments.ts';
-import { parseProfiles } from '../../../client/cli/profiles.ts';
 import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import {
   effectiveSemiSyncReplicas,
@@ -8,6 +6,8 @@ import {
   validateTopicSetting,
 } from '../../../proto/model/topic-settings.ts';
 import { parseQuantity } from '../../../proto/model/units.ts';
+import { parsePosition } from '../../../tools/shared/command-line/arguments.ts';
+import { parseProfiles } from '../../../tools/shared/command-line/profiles.ts';
 import type { FuzzTarget } from '../runner.ts';
 
 /** Node and topic settings. Input: one tab-separated name and value per line. */

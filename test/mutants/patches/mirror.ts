@@ -1,14 +1,14 @@
 /** Mutants of the mirror and its promotion. */
 import type { Mutant } from '../patch.ts';
 
-const aclCopy = 'broker/tools/mirror/acl-copy.ts';
-const acls = 'broker/tools/mirror/core/acls.ts';
-const batches = 'broker/tools/mirror/core/committed-batches.ts';
-const progress = 'broker/tools/mirror/core/progress.ts';
-const topics = 'broker/tools/mirror/core/topics.ts';
-const copy = 'broker/tools/mirror/partition-copy.ts';
-const pair = 'broker/tools/mirror/partition-pair.ts';
-const promotion = 'broker/tools/mirror/promotion.ts';
+const aclCopy = 'tools/mirror/acl-copy.ts';
+const acls = 'tools/mirror/core/acls.ts';
+const batches = 'tools/mirror/core/committed-batches.ts';
+const progress = 'tools/mirror/core/progress.ts';
+const topics = 'tools/mirror/core/topics.ts';
+const copy = 'tools/mirror/partition-copy.ts';
+const pair = 'tools/mirror/partition-pair.ts';
+const promotion = 'tools/mirror/promotion.ts';
 
 export const mirrorMutants: readonly Mutant[] = [
   {
@@ -93,9 +93,7 @@ export const mirrorMutants: readonly Mutant[] = [
     name: 'mirror/offsets-before-outputs',
     rule: 'S94',
     breaks: 'Offsets are committed while outputs have yet to be copied.',
-    patches: [
-      { file: 'broker/tools/mirror/mirror.ts', find: '(copy.end ?? -1) < end', replace: 'false' },
-    ],
+    patches: [{ file: 'tools/mirror/mirror.ts', find: '(copy.end ?? -1) < end', replace: 'false' }],
   },
   {
     name: 'mirror/force-newest-offsets',

@@ -1,10 +1,10 @@
 /** Links over the simulated network, on virtual time. */
 import { createLinkEndpoint } from '../../../proto/link/link-endpoint.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { MemoryNetwork } from '../../../proto/virtual/link/memory-network.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
-import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { MemoryNetwork } from '../../../tools/testing/virtual/link/memory-network.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../tools/testing/virtual/virtual-clock.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { type LinkWorld, type LogLine, recordingLogger, testIdentity } from './link-world.ts';
 
 export interface MemoryWorld extends LinkWorld {

@@ -3,7 +3,7 @@ import { createLinkEndpoint } from '../../../proto/link/link-endpoint.ts';
 import { createTcpNetwork, type LinkCredentials } from '../../../proto/link/node/tcp-network.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { type LinkWorld, type LogLine, recordingLogger, testIdentity } from './link-world.ts';
 
 /** Shorter than the test runner's timeout, so that the failure points at the condition. */

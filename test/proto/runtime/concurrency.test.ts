@@ -3,7 +3,7 @@ import { describe, expect, it, test } from 'vitest';
 import { FairSemaphore, forEachConcurrent, Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { stall } from './stall.ts';
 
 describe('Semaphore', () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from 'vitest';
 import { type LogFields, type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 
 function createLogger(limit: ConstructorParameters<typeof RateLimitedLogger>[2]) {
   const time = new VirtualTime();

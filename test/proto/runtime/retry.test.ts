@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type RetryPolicy, retry } from '../../../proto/runtime/retry.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 
 const lost = new HighwaterError('CONNECTION_LOST', 'lost');
 const busy = new HighwaterError('OVERLOADED', 'busy');

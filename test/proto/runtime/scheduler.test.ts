@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { type Lane, schedulerOf } from '../../../proto/runtime/scheduler.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 
 const numbers = Array.from({ length: 40 }, (_, at) => at);
 

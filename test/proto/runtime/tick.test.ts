@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { batchPerTick } from '../../../proto/runtime/tick.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 
 describe('batchPerTick', () => {
   it('handles the items of each tick in one deferred callback', async () => {

@@ -9,7 +9,7 @@ import type { PartitionState } from '../../../broker/replication/core/state.ts';
 import { createPartition, step } from '../../../broker/replication/core/state-machine.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { Violation } from './violation.ts';
 
 const maxLagTimeMs = 5_000;

@@ -3,7 +3,7 @@
  * to an output topic. They survive any error, and record what they have been told.
  */
 import type { Client } from '../../../client/client.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { choose } from '../world.ts';
 import { Loops } from './loops.ts';

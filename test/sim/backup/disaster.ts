@@ -3,9 +3,9 @@ import { BackupBucket } from '../../../broker/backup/backup-bucket.ts';
 import { Restore, type RestoreOptions } from '../../../broker/backup/restore.ts';
 import type { PointChoice } from '../../../broker/backup/restore-source.ts';
 import { verifyBucket } from '../../../broker/backup/verify.ts';
-import { ClientRestoreTarget } from '../../../broker/tools/cli/restore-target.ts';
 import { type Client, openClient } from '../../../client/client.ts';
 import { Session } from '../../../client/session.ts';
+import { ClientRestoreTarget } from '../../../tools/cli/restore-target.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 
 /** Cuts the power of every node and client, and replaces all disks. Writes to the bucket may still land. */

@@ -2,7 +2,7 @@
 import type { Client } from '../../../client/client.ts';
 import { emptyImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic, queuesTopic } from '../../../proto/metadata/topic-name.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { type Checker, choose } from '../world.ts';
 

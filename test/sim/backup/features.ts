@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Point } from '../../../broker/backup/core/recovery-point.ts';
 import type { Client } from '../../../client/client.ts';
 import { redriveHeaders } from '../../../proto/model/delivery.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../world.ts';
 import { readTicks, readValues } from './disaster.ts';
 import { Loops, type Surroundings } from './loops.ts';

@@ -1,6 +1,6 @@
 /** The activities of an application, which survive any error. */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import type { World } from '../world.ts';
 
 /** What an application needs of a world, so that it can also run in real time. */

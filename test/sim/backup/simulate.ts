@@ -5,7 +5,7 @@
 import type { PointChoice } from '../../../broker/backup/restore-source.ts';
 import type { Client } from '../../../client/client.ts';
 import type { Catalog, PointEntry } from '../../../proto/model/recovery-point.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { type BucketBehavior, promptResponse } from '../../support/runtime/memory-bucket.ts';
 import { ClusterFaults } from '../cluster/faults.ts';
 import { SimCluster } from '../cluster/sim-cluster.ts';

@@ -4,8 +4,8 @@
  * has been re-replicated.
  */
 
-import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { MachineStorage } from '../../../tools/testing/virtual/virtual-node.ts';
 import { choose } from '../world.ts';
 import { copyStorage } from './machine-storage.ts';
 import type { Reduction } from './reduction.ts';

@@ -1,8 +1,12 @@
 /** Copies a node's persistent storage, like a virtual machine snapshot. */
-import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
-import { type MemoryDirectory, makeDirectory } from '../../../proto/virtual/directory-tree.ts';
-import { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
-import { MemoryFile } from '../../../proto/virtual/memory-file.ts';
+
+import {
+  type MemoryDirectory,
+  makeDirectory,
+} from '../../../tools/testing/virtual/directory-tree.ts';
+import { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
+import { MemoryFile } from '../../../tools/testing/virtual/memory-file.ts';
+import type { MachineStorage } from '../../../tools/testing/virtual/virtual-node.ts';
 
 /** Copies the storage of a stopped node. */
 export function copyStorage({ disk, storage }: MachineStorage): MachineStorage {

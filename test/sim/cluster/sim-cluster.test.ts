@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { nodes, state } from '../../proto/metadata/metadata-builders.ts';
 import { World } from '../world.ts';
 import { SimCluster } from './sim-cluster.ts';

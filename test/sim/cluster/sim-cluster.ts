@@ -4,16 +4,19 @@ import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
 import type { Authenticator } from '../../../broker/security/authenticator.ts';
 import { parseRole } from '../../../broker/security/core/acl-index.ts';
-import { clientRoundTripMs, connectHosts } from '../../../broker/testing/virtual-network.ts';
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { loadCroner } from '../../../client/schedule/cron.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { Network } from '../../../proto/model/network.ts';
-import type { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
-import type { VirtualClock, VirtualClockOptions } from '../../../proto/virtual/virtual-clock.ts';
+import { Network } from '../../../tools/testing/network.ts';
+import type { MemoryRpcNetwork } from '../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
+import type {
+  VirtualClock,
+  VirtualClockOptions,
+} from '../../../tools/testing/virtual/virtual-clock.ts';
+import { clientRoundTripMs, connectHosts } from '../../../tools/testing/virtual/virtual-network.ts';
 import { KafkaTestClient } from '../../support/kafka-client.ts';
 import { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import type { World } from '../world.ts';

@@ -1,22 +1,22 @@
 /** A virtual node as the simulator uses it, with a trace, coverage counters and further faults. */
 
-import { startConsole } from '../../../broker/console/console-backend.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import {
-  type MachineStorage,
-  VirtualNode,
-  type VirtualNodeOptions,
-} from '../../../broker/testing/virtual-node.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
-import type { FileOperation } from '../../../proto/virtual/disk-faults.ts';
-import type { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
-import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
+import { startConsole } from '../../../tools/console/server/start-console.ts';
+import type { FileOperation } from '../../../tools/testing/virtual/disk-faults.ts';
+import type { MemoryRpcNetwork } from '../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../tools/testing/virtual/virtual-clock.ts';
+import {
+  type MachineStorage,
+  VirtualNode,
+  type VirtualNodeOptions,
+} from '../../../tools/testing/virtual/virtual-node.ts';
 import type { MemoryBucket } from '../../support/runtime/memory-bucket.ts';
 import { watchDescriptors } from '../checkers/descriptors.ts';
 import type { LeasedBroker } from '../checkers/leases.ts';

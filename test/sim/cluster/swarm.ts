@@ -8,8 +8,8 @@ import type { LogLimits } from '../../../broker/storage/log-config.ts';
 import type { TieringLimits } from '../../../broker/tiering/tiering-context.ts';
 import type { SnapshotSizes } from '../../../controller/raft/timing.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { NetworkDescription, NetworkPreset } from '../../../proto/model/network.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { NetworkDescription, NetworkPreset } from '../../../tools/testing/network.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../world.ts';
 
 const clusterFaultKinds = [

@@ -1,7 +1,7 @@
 /** Damage to the end of a log that recovery cannot distinguish from an interrupted write. */
 
-import { findNode } from '../../../proto/virtual/directory-tree.ts';
-import type { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import { findNode } from '../../../tools/testing/virtual/directory-tree.ts';
+import type { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
 
 export const tailDamageKinds = ['flipped bit', 'missing batch', 'missing segment'] as const;

@@ -1,7 +1,7 @@
 /** The ways in which a disk damages a file. */
 
-import type { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { flipBit, truncateFile } from '../../support/runtime/disk-damage.ts';
 import { choose } from '../world.ts';
 import { contentOf, deleteFile, overwrite } from './log-files.ts';

@@ -1,7 +1,7 @@
 /** Inspects the segment files on a simulated node's disk, without the help of the node. */
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
-import { findNode } from '../../../proto/virtual/directory-tree.ts';
-import type { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import { findNode } from '../../../tools/testing/virtual/directory-tree.ts';
+import type { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 
 export interface StoredBatch {
   readonly path: string;

@@ -2,9 +2,9 @@
 import { checksumTable } from '../../../broker/storage/checksummed-store.ts';
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { indexTables } from '../../../broker/storage/segment/index-store.ts';
-import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
 import type { KeyValueEntry } from '../../../proto/runtime/key-value.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { MachineStorage } from '../../../tools/testing/virtual/virtual-node.ts';
 import { choose, type World } from '../world.ts';
 
 /** A node can rebuild these from its segments, or has a second copy, so damage to them is no loss of storage. */

@@ -4,9 +4,9 @@
  * of a batch, which must then be reported.
  */
 
-import type { MachineStorage } from '../../../broker/testing/virtual-node.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { MachineStorage } from '../../../tools/testing/virtual/virtual-node.ts';
 import { copyStorage } from '../cluster/machine-storage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { choose, formatError, type RunResult, Violation, World } from '../world.ts';

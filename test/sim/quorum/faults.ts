@@ -3,7 +3,7 @@
  * flushed data, and corruption leaves an intact copy of every committed entry.
  */
 
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { choose, type World } from '../world.ts';
 import { corruptRow } from './damage.ts';
 import type { Machine } from './machine.ts';

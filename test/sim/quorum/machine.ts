@@ -10,9 +10,9 @@ import { clusterId, incarnationId, type NodeId, type StorageId } from '../../../
 import type { KeyValueOpener } from '../../../proto/runtime/key-value.ts';
 import type { LinkEndpoint } from '../../../proto/runtime/link.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
-import type { VirtualClock } from '../../../proto/virtual/virtual-clock.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../tools/testing/virtual/virtual-clock.ts';
 import type { World } from '../world.ts';
 
 /** The resources of one process. They all stop working when it crashes. */

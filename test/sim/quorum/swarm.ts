@@ -3,7 +3,7 @@
  * about a quarter of the fault kinds, because some faults mask the bugs that others expose (swarm
  * testing).
  */
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../world.ts';
 
 const faultKinds = [

@@ -4,7 +4,7 @@
  * is committed twice, and a read sees everything acknowledged before it began.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import type { CommittedLog } from '../checkers/raft.ts';
 import { Violation, type World } from '../world.ts';
 import type { Member } from './member.ts';

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { Command } from '../../../client/cli/command.ts';
-import { clusterReassignCommand } from '../../../client/cli/commands/cluster.ts';
-import { clusterDrainCommand } from '../../../client/cli/commands/cluster-drain.ts';
-import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
-import { clusterRemoveCommand } from '../../../client/cli/commands/cluster-remove.ts';
-import { clusterSpreadCommand } from '../../../client/cli/commands/cluster-spread.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { clusterReassignCommand } from '../../../tools/cli/commands/cluster.ts';
+import { clusterDrainCommand } from '../../../tools/cli/commands/cluster-drain.ts';
+import { clusterElectCommand } from '../../../tools/cli/commands/cluster-elect.ts';
+import { clusterRemoveCommand } from '../../../tools/cli/commands/cluster-remove.ts';
+import { clusterSpreadCommand } from '../../../tools/cli/commands/cluster-spread.ts';
+import type { Command } from '../../../tools/shared/command-line/command.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { clusterElectCommand } from '../../../client/cli/commands/cluster-elect.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import type { RpcConnector } from '../../../proto/runtime/rpc.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
+import { clusterElectCommand } from '../../../tools/cli/commands/cluster-elect.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { BackupScene, compacted } from './backups.ts';
 import { startCluster } from './setup.ts';

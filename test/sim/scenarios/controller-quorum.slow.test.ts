@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import { entryKey, quorumTables, snapshotKey } from '../../../controller/raft/store-rows.ts';
-import { MemoryKeyValueStorage } from '../../../proto/virtual/memory-key-value.ts';
-import { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
+import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
+import { MemoryRpcNetwork } from '../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
 import { SimNode } from '../cluster/sim-node.ts';
 import { recoverQuorumFrom } from '../cluster/variants/lost-quorum.ts';
 import { World } from '../world.ts';

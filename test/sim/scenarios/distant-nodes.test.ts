@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { listQueues } from '../../../broker/console/queue-pages.ts';
-import { RequestFields } from '../../../broker/console/request-fields.ts';
+import { listQueues } from '../../../tools/console/server/queue-pages.ts';
+import { RequestFields } from '../../../tools/console/server/request-fields.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import {
   expectDistantLogWins,

@@ -6,7 +6,7 @@ import { deepStrictEqual, ok } from 'node:assert';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { fetchApi } from '../../../proto/kafka/messages/records.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import {
   type FetchRequest,
   type FetchResponse,

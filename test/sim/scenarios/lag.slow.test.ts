@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { measureProgress } from '../../../broker/api/admin/descriptions.ts';
 import { coordinatorPartition } from '../../../broker/cluster/metadata-source.ts';
-import { readGroups } from '../../../broker/console/group-pages.ts';
 import { measurementDeadline } from '../../../broker/replication/lag-measurement.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import { readGroups } from '../../../tools/console/server/group-pages.ts';
 import { startCluster } from './setup.ts';
 
 describe('lag reporting on a slow disk', () => {

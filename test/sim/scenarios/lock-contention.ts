@@ -1,4 +1,4 @@
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { SimLocks } from '../cluster/variants/locks.ts';
 import { createCluster } from './setup.ts';
 

@@ -1,11 +1,11 @@
 /** Two simulated clusters on one clock, and mirrors between them. */
 import { ok } from 'node:assert/strict';
-import { Clusters, type ClustersOptions } from '../../../broker/tools/mirror/clusters.ts';
-import { Mirror, type MirrorOptions } from '../../../broker/tools/mirror/mirror.ts';
-import { inspect, partitionsOf } from '../../../broker/tools/mirror/promotion.ts';
 import type { Client } from '../../../client/client.ts';
-import { KafkaClient } from '../../../client/kafka/kafka-client.ts';
 import type { TopicConfig } from '../../../proto/model/topic-config.ts';
+import { Clusters, type ClustersOptions } from '../../../tools/mirror/clusters.ts';
+import { Mirror, type MirrorOptions } from '../../../tools/mirror/mirror.ts';
+import { inspect, partitionsOf } from '../../../tools/mirror/promotion.ts';
+import { KafkaClient } from '../../../tools/shared/kafka-client/kafka-client.ts';
 import { connectWhenUp } from '../backup/disaster.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';

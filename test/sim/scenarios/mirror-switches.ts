@@ -1,11 +1,11 @@
 /** What a mirror and its promotion do with ACLs, settings and groups (S96, S97). Each throws if its rule is broken. */
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
-import { isReceipt, planAcls, receipt } from '../../../broker/tools/mirror/core/acls.ts';
-import { forcePromotion, promote } from '../../../broker/tools/mirror/promotion.ts';
 import { openClient } from '../../../client/client.ts';
 import { offsetDeleteApi } from '../../../proto/kafka/messages/groups.ts';
 import { type Acl, aclKey } from '../../../proto/model/acls.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { isReceipt, planAcls, receipt } from '../../../tools/mirror/core/acls.ts';
+import { forcePromotion, promote } from '../../../tools/mirror/promotion.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { readAll } from '../../client/support/records.ts';
 import { acl, denial, referenceAllows } from '../../support/acls.ts';
 import { MirrorScene, type Side } from './mirror-scene.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { forcePromotion, promote } from '../../../broker/tools/mirror/promotion.ts';
 import { alterConfigsApi } from '../../../proto/kafka/messages/admin.ts';
+import { forcePromotion, promote } from '../../../tools/mirror/promotion.ts';
 import { MirrorScene } from './mirror-scene.ts';
 import {
   compacted,

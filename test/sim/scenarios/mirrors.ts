@@ -1,9 +1,9 @@
 /** Mirrors under faults, which the tests and the mutants share. Each throws if its rule is broken. */
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
-import { forcePromotion, promote } from '../../../broker/tools/mirror/promotion.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import type { TopicConfig } from '../../../proto/model/topic-config.ts';
+import { forcePromotion, promote } from '../../../tools/mirror/promotion.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { MirrorScene, type Side } from './mirror-scene.ts';
 

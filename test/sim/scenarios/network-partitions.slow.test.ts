@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { openClient } from '../../../client/client.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
+import { MemoryRpcNetwork } from '../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
 import { valuesOf } from '../../client/support/records.ts';
 import { SimNode } from '../cluster/sim-node.ts';
 import { World } from '../world.ts';

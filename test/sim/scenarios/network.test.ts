@@ -1,7 +1,7 @@
 /** The simulator's peer and client connections follow the description of a network. */
 import { describe, expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { NetworkDescription } from '../../../proto/model/network.ts';
+import type { NetworkDescription } from '../../../tools/testing/network.ts';
 import { startCluster } from './setup.ts';
 
 const combined = 'broker,controller';

@@ -1,14 +1,8 @@
 /** Uses the features that random workloads leave out, on a node that often has to yield, and checks each result. */
 import { expect } from 'vitest';
 import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
-import { openFeed } from '../../../broker/console/console-backend.ts';
-import {
-  batchOpener,
-  createRecordPageReader,
-  parseRecordsQuery,
-} from '../../../broker/console/record-pages.ts';
-import { PeerTelemetry, readLocalTelemetry } from '../../../broker/console/telemetry.ts';
 import { createNodeView } from '../../../broker/metrics/node-view.ts';
+import { PeerTelemetry, readLocalTelemetry } from '../../../broker/metrics/telemetry.ts';
 import { BatchInspector } from '../../../broker/storage/compression/batch-inspector.ts';
 import { openClient } from '../../../client/client.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
@@ -20,6 +14,12 @@ import { createLinkEndpoint } from '../../../proto/link/link-endpoint.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
+import {
+  batchOpener,
+  createRecordPageReader,
+  parseRecordsQuery,
+} from '../../../tools/console/server/record-pages.ts';
+import { openFeed } from '../../../tools/console/server/start-console.ts';
 import { testIdentity } from '../../proto/link/link-world.ts';
 import { World } from '../world.ts';
 import { connectClient, createCluster } from './setup.ts';

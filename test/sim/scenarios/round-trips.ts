@@ -6,7 +6,7 @@ import { deepStrictEqual, ok } from 'node:assert';
 import type { Transaction } from '../../../client/producer/transaction.ts';
 import { groupsTopic, queuesTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { LinkEnd } from '../../../proto/model/network.ts';
+import type { LinkEnd } from '../../../tools/testing/network.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { ScriptedProducer } from './scripted-producer.ts';
 import { startCluster } from './setup.ts';

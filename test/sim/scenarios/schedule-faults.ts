@@ -1,7 +1,7 @@
 /** Three instances of a schedule with different clocks. The active one keeps being killed or paused during an occurrence. */
 import { ok } from 'node:assert';
 import { openClient } from '../../../client/client.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { auditSchedule, everySecond } from '../../support/schedule-audit.ts';
 import { connectClient, createCluster } from './setup.ts';
 

@@ -3,7 +3,7 @@ import { nodeMetrics } from '../../../broker/metrics/node-metrics.ts';
 import { createNodeView } from '../../../broker/metrics/node-view.ts';
 import type { MetricsRegistry } from '../../../broker/metrics/registry.ts';
 import { type Client, openClient } from '../../../client/client.ts';
-import { SeededRandom } from '../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { SimCluster } from '../cluster/sim-cluster.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { type ClusterSwarm, drawClusterSwarm } from '../cluster/swarm.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { clusterDescribeCommand } from '../../../client/cli/commands/cluster.ts';
 import { type Client, openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
+import { clusterDescribeCommand } from '../../../tools/cli/commands/cluster.ts';
 import { valuesOf } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { runSimulated } from '../../client/support/run-command.ts';

@@ -1,9 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { readLocalTelemetry } from '../../../broker/console/telemetry.ts';
 import { createNodeView } from '../../../broker/metrics/node-view.ts';
+import { readLocalTelemetry } from '../../../broker/metrics/telemetry.ts';
 import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
-import { clusterHealthCommand } from '../../../client/cli/commands/cluster-health.ts';
-import { clusterRepairCoordinatorCommand } from '../../../client/cli/commands/cluster-repair-coordinator.ts';
 import { GroupRecordKey } from '../../../proto/generated/highwater/group/v1/records.ts';
 import { CommitOffsetsRequest, groupService } from '../../../proto/generated/highwater/v1/group.ts';
 import { describeConfigsApi } from '../../../proto/kafka/messages/admin.ts';
@@ -14,6 +12,8 @@ import { groupsTopic, locksTopic, transactionsTopic } from '../../../proto/metad
 import { topicId as asTopicId, partitionNumber } from '../../../proto/model/ids.ts';
 import { limits } from '../../../proto/model/limits.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { clusterHealthCommand } from '../../../tools/cli/commands/cluster-health.ts';
+import { clusterRepairCoordinatorCommand } from '../../../tools/cli/commands/cluster-repair-coordinator.ts';
 import { produceRequest, timedBatch } from '../../broker/listeners/kafka/records-fixture.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { createScraper } from './setup.ts';

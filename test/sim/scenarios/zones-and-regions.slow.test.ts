@@ -1,9 +1,9 @@
 /** Checks the statements and commands of the guide to zones and regions. */
 import { describe, expect, it } from 'vitest';
-import { commands } from '../../../broker/tools/cli/commands.ts';
 import type { ReaderOptions } from '../../../client/reader/reader-options.ts';
 import type { Acks } from '../../../proto/model/acks.ts';
-import type { NetworkDescription, NetworkPreset } from '../../../proto/model/network.ts';
+import { commands } from '../../../tools/cli/command-table.ts';
+import type { NetworkDescription, NetworkPreset } from '../../../tools/testing/network.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { runSimulated } from '../../client/support/run-command.ts';

@@ -79,7 +79,7 @@ export class ContainerNetwork {
       mount -t tmpfs -o mode=755 none /run; mkdir /run/bin /run/image; touch /run/bin/node
       mount --bind '${process.execPath}' /run/bin/node
       mount --bind -o ro '${root}' /run/image; cd /run/image
-      printf '#!/bin/sh\\nexec node dist/broker/tools/cli/highwater.cjs "$@"' > /run/bin/highwater; chmod +x /run/bin/highwater
+      printf '#!/bin/sh\\nexec node dist/tools/cli/highwater.cjs "$@"' > /run/bin/highwater; chmod +x /run/bin/highwater
       mount -t tmpfs -o mode=755 none /var/lib
       mkdir -p ${volume}; mount --bind '${directory}/volume' ${volume}; chown ${userId} ${volume}
       mount -o remount,bind,ro /

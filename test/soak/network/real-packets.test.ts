@@ -3,12 +3,12 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { ProcessCluster } from '../../../broker/testing/process-cluster.ts';
-import { Network, type NetworkDescription } from '../../../proto/model/network.ts';
+import { addressOf, Namespaces } from '../../../bench/harness/namespaces.ts';
+import { Network, type NetworkDescription } from '../../../tools/testing/network.ts';
+import { ProcessCluster } from '../../../tools/testing/process-cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { builtCommand } from '../../support/built-command.ts';
 import { bundleProgram } from '../../support/bundle-program.ts';
-import { addressOf, Namespaces } from '../../support/namespaces.ts';
 
 /** The client is at a distance too, or `acks=leader` would measure only noise. */
 const network: NetworkDescription = {

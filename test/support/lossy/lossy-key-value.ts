@@ -12,7 +12,7 @@ import {
   type KeyValueOpener,
   type KeyValueStore,
 } from '../../../proto/runtime/key-value.ts';
-import { SortedTables } from '../../../proto/virtual/memory-key-value.ts';
+import { SortedTables } from '../../../tools/testing/virtual/memory-key-value.ts';
 
 export function lossyKeyValueOpener(inner: KeyValueOpener): KeyValueOpener {
   return {

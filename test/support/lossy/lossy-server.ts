@@ -2,11 +2,11 @@
 
 import { loadConfig } from '../../../broker/main/config.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
-import { joinParentNetwork } from '../../../broker/testing/faults/process-network.ts';
-import { serve, serverCommand } from '../../../broker/tools/cli/server-command.ts';
-import type { Command } from '../../../client/cli/command.ts';
-import { runCommandLine } from '../../../client/cli/command-line.ts';
 import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import { serve, serverCommand } from '../../../tools/cli/commands/server.ts';
+import type { Command } from '../../../tools/shared/command-line/command.ts';
+import { runCommandLine } from '../../../tools/shared/command-line/command-line.ts';
+import { joinParentNetwork } from '../../../tools/testing/faults/process-network.ts';
 import { LossyFileSystem } from './lossy-file-system.ts';
 import { lossyKeyValueOpener } from './lossy-key-value.ts';
 

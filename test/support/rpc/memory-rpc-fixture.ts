@@ -1,6 +1,6 @@
 import type { RpcChannel, RpcServer } from '../../../proto/runtime/rpc.ts';
-import { MemoryRpcNetwork } from '../../../proto/virtual/rpc/memory-rpc-network.ts';
-import { VirtualTime } from '../../../proto/virtual/virtual-time.ts';
+import { MemoryRpcNetwork } from '../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
+import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import type { RpcFixture } from '../../proto/rpc/rpc-fixture.ts';
 
 /** Host `c` with the client and host `s` with the server, on one virtual time. */

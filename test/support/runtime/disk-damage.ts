@@ -3,7 +3,7 @@
  * visible and the durable content change, whether or not a process is running.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
-import type { MemoryDisk } from '../../../proto/virtual/memory-disk.ts';
+import type { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 
 /** Inverts one bit. */
 export function flipBit(disk: MemoryDisk, path: string, bit: number): void {

@@ -7,7 +7,7 @@ import type {
   FaultEffect,
   FaultPredicate,
   FileOperationKind,
-} from '../../../proto/virtual/disk-faults.ts';
+} from '../../../tools/testing/virtual/disk-faults.ts';
 
 export const failWith = (errno: string): FaultEffect => ({ kind: 'fail', errno });
 export const shortTo = (bytes: number): FaultEffect => ({ kind: 'short', bytes });

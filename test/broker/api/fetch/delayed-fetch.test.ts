@@ -6,7 +6,7 @@ import {
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { oneOf } from '../../../fuzz/random.ts';
 import { noPeers } from '../../../support/no-peers.ts';
 import { hang, onOperation } from '../../../support/runtime/disk-faults.ts';

@@ -21,7 +21,7 @@ import {
   type Revision,
   revision,
 } from '../../../../proto/model/offset.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { after, state, theTopic, topicWith } from '../../../proto/metadata/metadata-builders.ts';
 import { MemoryRpcFixture } from '../../../support/rpc/memory-rpc-fixture.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';

@@ -10,7 +10,7 @@ import { MetadataUpdate } from '../../../../proto/generated/highwater/v1/metadat
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { DecisionWorld } from '../../../controller/state/decision-world.ts';
 import {
   after,

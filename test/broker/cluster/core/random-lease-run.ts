@@ -24,7 +24,7 @@ import {
 } from '../../../../controller/state/core/brokers/sessions.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, revision, term } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
 import { Violation } from '../../../scenario/replication/violation.ts';
 

@@ -9,7 +9,7 @@ import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { nextBatch } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { createStatePools } from '../../../support/state-pools.ts';
 import { imageWithTopics, topicIdFor } from './group-builders.ts';
 

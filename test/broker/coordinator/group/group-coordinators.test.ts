@@ -7,7 +7,7 @@ import { groupsTopic } from '../../../../proto/metadata/topic-name.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { after, clusterOf, state, theTopic } from '../../../proto/metadata/metadata-builders.ts';
 import { failWith, onOperation } from '../../../support/runtime/disk-faults.ts';
 import { createStatePools } from '../../../support/state-pools.ts';

@@ -18,7 +18,7 @@ import {
   producerId,
 } from '../../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { encodeCooperativeSubscription } from '../../../support/consumer-protocol.ts';
 import { commitRequest, loadCoordinator, orCode } from './coordinator-fixture.ts';
 import { classicJoin, joinRequest, topicIdFor } from './group-builders.ts';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { compilePattern, PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { type MetadataImage, topicNamed } from '../../../../proto/metadata/image.ts';
 import { topicId } from '../../../../proto/model/ids.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import {
   after,
   clusterOf,

@@ -1,10 +1,10 @@
 import { mkdir, readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { until } from '../../../../broker/testing/cluster-view.ts';
 import { connect } from '../../../../client/index.ts';
 import { groupsTopic, groupsTopicPartitions } from '../../../../proto/metadata/topic-name.ts';
 import { internalPartition } from '../../../../proto/records/internal-partition.ts';
+import { until } from '../../../../tools/testing/cluster-view.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../../support/backup-commands.ts';
 import { startSingleNode } from '../../main/single-node.ts';

@@ -3,8 +3,6 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { consoleAccess, readOnlyReason } from '../../../../broker/console/access.ts';
-import { startConsole } from '../../../../broker/console/console-backend.ts';
 import { isLoopbackHost, metricsAccessCheck } from '../../../../broker/listeners/http/access.ts';
 import { startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
@@ -16,6 +14,8 @@ import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
 import { revision } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
+import { consoleAccess, readOnlyReason } from '../../../../tools/console/server/access.ts';
+import { startConsole } from '../../../../tools/console/server/start-console.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 
 describe('web console access', () => {

@@ -18,7 +18,7 @@ import {
 import { invariant } from '../../../../proto/model/invariant.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { createScraper, startCluster } from '../../../sim/scenarios/setup.ts';
 import { absurdValues, kafkaApis, sampleMessage } from '../../../support/kafka-apis.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
-import { startCluster } from '../../../../broker/testing/cluster.ts';
 import { encodeRequest } from '../../../../proto/kafka/envelope.ts';
 import { createTopicsApi } from '../../../../proto/kafka/messages/admin.ts';
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
@@ -18,6 +17,7 @@ import {
 import { limits } from '../../../../proto/model/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
+import { startCluster } from '../../../../tools/testing/cluster.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
 

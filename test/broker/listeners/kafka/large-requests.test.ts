@@ -4,7 +4,7 @@ import {
   LargeRequests,
 } from '../../../../broker/listeners/kafka/large-requests.ts';
 import { limits } from '../../../../proto/model/limits.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 it('grants memory for large requests to principals in turn, and reports what waits', () => {
   const pool = new LargeRequests(new VirtualTime().clock);

@@ -4,7 +4,7 @@ import { mkdtemp, rename, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { ShardedCluster } from '../../../../broker/testing/sharded-cluster.ts';
+import { ShardedCluster } from '../../../../tools/testing/sharded-cluster.ts';
 import { builtCommand } from '../../../support/built-command.ts';
 
 describe('highwater server --shards', () => {

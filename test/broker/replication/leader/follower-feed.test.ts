@@ -6,7 +6,7 @@ import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
 import { limits } from '../../../../proto/model/limits.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import {
   after,
   clusterOf,

@@ -10,7 +10,7 @@ import {
 } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import type { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import type { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { batch } from '../../storage/batches.ts';
 
 export const follower = nodeId(2);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { AclIndex } from '../../../../broker/security/core/acl-index.ts';
 import { type Acl, operationsByResourceType } from '../../../../proto/model/acls.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../../sim/world.ts';
 import { acl, referenceAllows } from '../../../support/acls.ts';
 

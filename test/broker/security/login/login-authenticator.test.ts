@@ -5,9 +5,9 @@ import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vite
 import { createAccessControl } from '../../../../broker/security/access-setup.ts';
 import { authenticationPolicy } from '../../../../broker/security/login/policy.ts';
 import { firstSaslStep } from '../../../../broker/security/login/sasl-mechanisms.ts';
-import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
 import { formatBasicCredentials } from '../../../../proto/security/authorization-header.ts';
+import { freePorts } from '../../../../tools/testing/free-ports.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { singleNodeConfig, startSingleNode } from '../../main/single-node.ts';
 import { IdentityProvider } from './identity-provider.ts';

@@ -2,7 +2,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { startConsole } from '../../../../broker/console/console-backend.ts';
 import { startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { connect } from '../../../../client/connect.ts';
@@ -12,6 +11,7 @@ import {
   saslHandshakeApi,
 } from '../../../../proto/kafka/messages/connection.ts';
 import { metadataApi } from '../../../../proto/kafka/messages/records.ts';
+import { startConsole } from '../../../../tools/console/server/start-console.ts';
 import { type LogLine, recordingLogger } from '../../../proto/link/link-world.ts';
 import { acl } from '../../../support/acls.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';

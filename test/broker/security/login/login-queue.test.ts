@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { LoginQueue, loginLimits } from '../../../../broker/security/login/login-queue.ts';
 import { sleep } from '../../../../proto/runtime/sleep.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 describe('LoginQueue', () => {
   it('slows down to 50 checks a second while they fail', async () => {

@@ -17,7 +17,7 @@ import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock as clock } from '../../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { MemoryDisk } from '../../../../proto/virtual/memory-disk.ts';
+import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
 /** Compacts one gzip batch, and returns the offsets that remain. `onJob` sees the worker's jobs. */

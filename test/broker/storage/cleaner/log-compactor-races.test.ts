@@ -3,7 +3,7 @@ import type { LogRead } from '../../../../broker/storage/log/log-reader.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { allOf, hang, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';

@@ -13,8 +13,8 @@ import type { Clock } from '../../../../proto/runtime/clock.ts';
 import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { MemoryDisk } from '../../../../proto/virtual/memory-disk.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { decodeBatches, keyedBatch } from './keyed-batches.ts';
 
 const codec = new BatchCodec(new BatchInspector(nodeClock), 'log');

@@ -6,7 +6,7 @@ import {
   packProducers,
 } from '../../../../broker/storage/core/packed-producers.ts';
 import { shrinkToFit } from '../../../../proto/model/buffer-retention.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 
 const count = 1_000;
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
 import { retainedBytes } from '../../../../proto/model/buffer-retention.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { FlushLatency } from '../../../../broker/storage/flush/flush-latency.ts';
 import { sleep } from '../../../../proto/runtime/sleep.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 it('a slow disk does not look fast after a flush that had nothing to sync', async () => {
   const time = new VirtualTime();

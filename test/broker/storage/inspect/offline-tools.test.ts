@@ -8,7 +8,7 @@ import { BatchBuilder, unsequenced } from '../../../../proto/records/batch-build
 import { stampBatch } from '../../../../proto/records/batch-header.ts';
 import { zstdCodec } from '../../../../proto/records/compression/zstd.ts';
 import type { RecordCursor } from '../../../../proto/records/record-cursor.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 
 const keys = Array.from({ length: 1_000 }, (_, partition) => keyOf(partition));

@@ -4,7 +4,7 @@ import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { maxConcurrentIndexScans } from '../../../../broker/storage/log-context.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { type FileOperation } from '../../../../proto/virtual/disk-faults.ts';
+import { type FileOperation } from '../../../../tools/testing/virtual/disk-faults.ts';
 import {
   allOf,
   failWith,

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { LogFailure, PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';
 

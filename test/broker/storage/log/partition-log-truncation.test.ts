@@ -3,7 +3,7 @@ import type { PartitionLog } from '../../../../broker/storage/log/partition-log.
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { truncateFile } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,

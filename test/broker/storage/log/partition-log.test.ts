@@ -3,7 +3,7 @@ import type { PartitionLog } from '../../../../broker/storage/log/partition-log.
 import { maxConcurrentByteCounts } from '../../../../broker/storage/log-context.ts';
 import { LogChanges, logTables } from '../../../../broker/storage/log-store.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { onOperation, slowBy } from '../../../support/runtime/disk-faults.ts';
 import { batch } from '../batches.ts';
 import { keyOf, LogWorld } from '../log-world.ts';

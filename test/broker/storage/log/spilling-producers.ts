@@ -6,7 +6,7 @@ import {
 } from '../../../../broker/storage/core/producer-state.ts';
 import { defaultLogConfig, type LogLimits } from '../../../../broker/storage/log-config.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { LogWorld } from '../log-world.ts';
 

@@ -3,7 +3,7 @@ import { logName } from '../../../../broker/storage/log-key.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { writeInt64 } from '../../../../proto/records/int64.ts';
-import { findNode } from '../../../../proto/virtual/directory-tree.ts';
+import { findNode } from '../../../../tools/testing/virtual/directory-tree.ts';
 import { keyOf, type LogWorld } from '../log-world.ts';
 import type { LogRun } from './generators.ts';
 import { check, type ModelBatch } from './log-model.ts';

@@ -1,5 +1,5 @@
 /** The crash steps of the randomized test, and the checks that follow each restart. */
-import type { FaultRule } from '../../../../proto/virtual/disk-faults.ts';
+import type { FaultRule } from '../../../../tools/testing/virtual/disk-faults.ts';
 import { readWhole } from '../log-world.ts';
 import { damageStored } from './corruption-steps.ts';
 import type { LogRun } from './generators.ts';

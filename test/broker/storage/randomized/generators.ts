@@ -7,7 +7,7 @@ import {
   type LogLimits,
 } from '../../../../broker/storage/log-config.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { batch } from '../batches.ts';
 import { keyedBatch } from '../cleaner/keyed-batches.ts';
 import { keyOf, type LogWorld } from '../log-world.ts';

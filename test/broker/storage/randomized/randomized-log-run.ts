@@ -2,7 +2,7 @@
 import type { ReadRequest } from '../../../../broker/storage/log/log-reader.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { decodeBatches } from '../cleaner/keyed-batches.ts';
 import { keyOf, LogWorld, readWhole, runEvents } from '../log-world.ts';
 import { awaitProducers, checkAll, crash, crashWithWrites } from './crash-steps.ts';

@@ -6,9 +6,9 @@ import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { batchHeaderBytes, layout } from '../../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';
-import { findNode } from '../../../../proto/virtual/directory-tree.ts';
-import { MemoryDisk } from '../../../../proto/virtual/memory-disk.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { findNode } from '../../../../tools/testing/virtual/directory-tree.ts';
+import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { flipBit } from '../../../support/runtime/disk-damage.ts';
 import {
   allOf,

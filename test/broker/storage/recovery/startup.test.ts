@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { type FaultPredicate, type FileOperation } from '../../../../proto/virtual/disk-faults.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import {
+  type FaultPredicate,
+  type FileOperation,
+} from '../../../../tools/testing/virtual/disk-faults.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,

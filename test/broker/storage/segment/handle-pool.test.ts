@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { MemoryDisk } from '../../../../proto/virtual/memory-disk.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   hang,

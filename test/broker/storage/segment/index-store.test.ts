@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,
   failWith,

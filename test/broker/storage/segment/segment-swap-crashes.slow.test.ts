@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
 import { logName } from '../../../../broker/storage/log-key.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { findNode } from '../../../../proto/virtual/directory-tree.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { findNode } from '../../../../tools/testing/virtual/directory-tree.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { decodeBatches, keyedBatch } from '../cleaner/keyed-batches.ts';
 import { keyOf, LogWorld, readWhole, runEvents } from '../log-world.ts';
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { allOf, hang, onOperation, onPath } from '../../../support/runtime/disk-faults.ts';
 import { decodeBatches, keyedBatch } from '../cleaner/keyed-batches.ts';
 import { keyOf, LogWorld, readWhole } from '../log-world.ts';

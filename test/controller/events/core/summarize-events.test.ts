@@ -4,7 +4,7 @@ import { EventJournal } from '../../../../controller/events/event-journal.ts';
 import type { EventDraft } from '../../../../controller/state/core/decision.ts';
 import { revision } from '../../../../proto/model/offset.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 const elected = (subject: string, leader: number, epoch = 2): EventDraft => ({
   kind: 'leader-elected',

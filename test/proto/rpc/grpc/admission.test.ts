@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { limits } from '../../../../proto/model/limits.ts';
 import { healthCheck } from '../../../../proto/rpc/grpc/health.ts';
 import type { GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { GrpcFixture, realClock } from './grpc-fixture.ts';
 import { frame, RawClient } from './raw-client.ts';

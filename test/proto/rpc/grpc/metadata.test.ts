@@ -1,10 +1,10 @@
 import { createServer } from 'node:http2';
 import { inspect } from 'node:util';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { freePorts } from '../../../../broker/testing/free-ports.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { healthCheck } from '../../../../proto/rpc/grpc/health.ts';
 import { headersToMetadata } from '../../../../proto/rpc/grpc/metadata.ts';
+import { freePorts } from '../../../../tools/testing/free-ports.ts';
 import { GrpcFixture } from './grpc-fixture.ts';
 import { RawClient } from './raw-client.ts';
 

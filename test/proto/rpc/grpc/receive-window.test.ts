@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { limits } from '../../../../proto/model/limits.ts';
 import { ReceiveWindow, type WindowSession } from '../../../../proto/rpc/grpc/receive-window.ts';
 import { MemoryBudget } from '../../../../proto/runtime/memory-budget.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 const MiB = 1024 * 1024;
 

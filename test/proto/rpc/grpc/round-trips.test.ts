@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ServerRoundTrips } from '../../../../proto/rpc/grpc/round-trips.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 describe('measured round trips', () => {
   it('ignore a delayed ping, but follow a link that has become longer', () => {

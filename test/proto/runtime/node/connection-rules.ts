@@ -4,7 +4,7 @@ import { EventEmitter } from 'node:events';
 import { limits } from '../../../../proto/model/limits.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { limitConnections, slotOf } from '../../../../proto/runtime/node/connection-limits.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 class FakeSocket extends EventEmitter {
   remoteAddress = '';

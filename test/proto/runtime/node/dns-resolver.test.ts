@@ -1,7 +1,7 @@
 import dns from 'node:dns';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { DnsResolver } from '../../../../proto/runtime/node/dns-resolver.ts';
-import { VirtualTime } from '../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import { type LogLine, recordingLogger } from '../../link/link-world.ts';
 
 describe('DnsResolver', () => {

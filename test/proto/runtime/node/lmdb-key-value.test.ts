@@ -15,7 +15,7 @@ import type { KeyValueChange } from '../../../../proto/runtime/key-value.ts';
 import { lmdbKeyValueOpener } from '../../../../proto/runtime/node/lmdb-key-value.ts';
 import { readDataFile } from '../../../../proto/runtime/node/lmdb-validation.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
-import { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { codeOf, keyValueConformance, putOf } from '../key-value.conformance.ts';
 import { scratch } from './scratch.ts';
 

@@ -4,7 +4,7 @@
  * acknowledged records. Records sent in between may land in either, or in neither.
  */
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { ClientCheckers } from '../../checkers/watch-cluster.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { ChurnPlan } from '../swarm.ts';

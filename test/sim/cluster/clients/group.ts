@@ -6,7 +6,7 @@ import { type Client, openClient } from '../../../../client/client.ts';
 import type { ConsumerEvent } from '../../../../client/consumer/consumer-options.ts';
 import type { ReadRecord } from '../../../../client/records/read-record.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { GroupProgressChecker } from '../../checkers/group-progress.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { GroupPlan } from '../swarm.ts';

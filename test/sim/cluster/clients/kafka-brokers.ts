@@ -7,8 +7,8 @@ import {
   zeroUuid,
 } from '../../../../proto/kafka/schema.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { MemoryRpcHost } from '../../../../proto/virtual/rpc/memory-rpc-network.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { MemoryRpcHost } from '../../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 

@@ -1,8 +1,8 @@
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { findCoordinatorApi } from '../../../../proto/kafka/messages/groups.ts';
 import type { Decoded, Encodable, KafkaApi } from '../../../../proto/kafka/schema.ts';
-import type { MemoryRpcHost } from '../../../../proto/virtual/rpc/memory-rpc-network.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { MemoryRpcHost } from '../../../../tools/testing/virtual/rpc/memory-rpc-network.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';

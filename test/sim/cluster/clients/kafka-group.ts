@@ -5,7 +5,7 @@
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { offsetFetchApi } from '../../../../proto/kafka/messages/groups.ts';
 import { type PartitionKey, partitionKey } from '../../../../proto/model/ids.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { KafkaGroupChecker } from '../../checkers/kafka-groups.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';

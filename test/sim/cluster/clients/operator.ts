@@ -7,7 +7,7 @@ import { type Client, openClient } from '../../../../client/client.ts';
 import { targetReplicas } from '../../../../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { TopicPartition } from '../../../../proto/model/ids.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { DeletedRecordsChecker } from '../../checkers/durability.ts';
 import { choose } from '../../world.ts';
 import type { PlacedPartition, SimCluster } from '../sim-cluster.ts';

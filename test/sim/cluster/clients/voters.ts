@@ -4,7 +4,7 @@
  */
 import { type Client, openClient } from '../../../../client/client.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { VotersPlan } from '../swarm.ts';

@@ -4,7 +4,7 @@ import { type Client, openClient } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/index.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { WriterPlan } from '../swarm.ts';
 import type { Ledger, SentRecord } from './ledger.ts';

@@ -9,7 +9,7 @@ import type {
   ReceiveRequest,
 } from '../../../../proto/generated/highwater/v1/delivery.ts';
 import { sleep } from '../../../../proto/runtime/sleep.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { tapWork, type WorkObserver } from '../../../support/tap-work.ts';
 import type { ObservedDelivery } from '../../checkers/queue-history.ts';
 import { choose } from '../../world.ts';

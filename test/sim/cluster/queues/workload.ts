@@ -10,7 +10,7 @@ import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { internalPartition } from '../../../../proto/records/internal-partition.ts';
 import { waitUntil } from '../../../../proto/runtime/wait-until.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { type JobSpec, type ObservedDelivery, QueueHistory } from '../../checkers/queue-history.ts';
 import { choose, formatError, Violation } from '../../world.ts';
 import { halted } from '../convergence.ts';

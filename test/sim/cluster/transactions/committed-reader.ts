@@ -8,7 +8,7 @@ import {
   isControl,
   isTransactional,
 } from '../../../../proto/records/control-batch.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { decodeBatches } from '../../../broker/storage/cleaner/keyed-batches.ts';
 import type { TransactionHistory } from '../../checkers/transaction-history.ts';
 import { choose } from '../../world.ts';

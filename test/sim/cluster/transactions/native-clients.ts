@@ -1,7 +1,7 @@
 /** Transactions, atomic batches, plain writes and a transform, all through Highwater's client. */
 import type { Producer } from '../../../../client/producer/producer.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../world.ts';
 import { transactionTopics } from '../variants/transactions.ts';
 import type { PlannedTransaction, TransactionStage } from './stage.ts';

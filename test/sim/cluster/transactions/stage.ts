@@ -1,7 +1,7 @@
 /** What the clients of the transactional workload share: the plan, the phase and the ledger. */
 import { type Client, openClient } from '../../../../client/client.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { ClientTransaction } from '../../checkers/transactions.ts';
 import { formatError } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';

@@ -8,7 +8,7 @@ import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { findCoordinatorApi } from '../../../../proto/kafka/messages/groups.ts';
 import { initProducerIdApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
 import { addPartitionsToTxnApi, endTxnApi } from '../../../../proto/kafka/messages/transactions.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { keyedBatch } from '../../../broker/storage/cleaner/keyed-batches.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import { choose } from '../../world.ts';

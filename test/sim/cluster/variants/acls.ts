@@ -25,7 +25,7 @@ import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset, revision } from '../../../../proto/model/offset.ts';
 import type { RpcChannel, StreamMethod } from '../../../../proto/runtime/rpc.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { acl, referenceAllows } from '../../../support/acls.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';

@@ -2,7 +2,7 @@
  * The `--bridged` variant creates partial network partitions: only one other broker can reach a
  * leader or the active controller. No node looks dead to all others, yet leadership must move.
  */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { ClusterSwarm } from '../swarm.ts';

@@ -5,7 +5,7 @@
  * at a time. Followers then stay in the ISR despite the delays, so only a shutdown that times out
  * may lose such writes.
  */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { ClusterSwarm } from '../swarm.ts';

@@ -6,8 +6,8 @@ import {
   type LinkEnd,
   type NetworkPreset,
   networkPresets,
-} from '../../../../proto/model/network.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+} from '../../../../tools/testing/network.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../world.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterSwarm } from '../swarm.ts';

@@ -7,7 +7,7 @@
  * and lowered settings. If a broker's disk is also lost, the recovered metadata may list no other
  * in-sync replica, and the partition may halt.
  */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { copyStorage } from '../machine-storage.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { ClusterFaultKind, ClusterSwarm } from '../swarm.ts';

@@ -3,7 +3,7 @@
  * cache, and disks are restored from snapshots. Both count as a storage loss, so they hit one
  * broker at a time. Topics switch between `flush=ack` and `flush=os`.
  */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm, TopicPlan } from '../swarm.ts';
 
 const losses: readonly ClusterFaultKind[] = [

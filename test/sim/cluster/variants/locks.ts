@@ -7,8 +7,8 @@ import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../../proto/metadata/topic-name.ts';
 import type { PartitionNumber } from '../../../../proto/model/ids.ts';
 import { internalPartition } from '../../../../proto/records/internal-partition.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
-import type { VirtualClock } from '../../../../proto/virtual/virtual-clock.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
+import type { VirtualClock } from '../../../../tools/testing/virtual/virtual-clock.ts';
 import {
   Contender,
   contendedLock,

@@ -4,7 +4,7 @@
  * continue with a shorter log. Controllers keep their disks while brokers lose theirs, because the
  * metadata is needed to detect the loss.
  */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { ClusterFaultKind, ClusterSwarm } from '../swarm.ts';
 
 const losses: readonly ClusterFaultKind[] = ['lose-disk', 'lose-disk', 'lose-disks', 'power-all'];

@@ -1,6 +1,6 @@
 /** The `--queues` variant. Its workload is in `../queues/`. */
 
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 import { withSmallCoordinators } from './small-coordinators.ts';
 

@@ -5,7 +5,7 @@
  *
  * With `--delayed` only standbys are cut off, since fencing a broker may lose `acks=leader` writes.
  */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import type { SimNode } from '../sim-node.ts';
 import type { ClusterFaultKind, ClusterSwarm } from '../swarm.ts';

@@ -3,7 +3,7 @@
  * run's time, and no segment fills up, so a failover never loads a compacted log.
  */
 import type { InternalTopic } from '../../../../broker/coordinator/runtime/coordinator-runtime.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../world.ts';
 import type { ClusterSwarm, CoordinatorsPlan } from '../swarm.ts';
 

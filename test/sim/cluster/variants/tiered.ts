@@ -4,7 +4,7 @@
  */
 import { type Client, openClient } from '../../../../client/client.ts';
 import { partitionOf } from '../../../../proto/metadata/image.ts';
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   type BucketBehavior,
   type BucketRequest,

@@ -1,6 +1,6 @@
 /** Adds transactional producers, a transform and committed readers to a run. */
 
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../world.ts';
 import type { ClusterSwarm } from '../swarm.ts';
 import { withSmallCoordinators } from './small-coordinators.ts';

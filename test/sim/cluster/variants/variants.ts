@@ -1,5 +1,5 @@
 /** Variants are selected by a command-line flag and modify the configuration that a seed drew. */
-import type { SeededRandom } from '../../../../proto/virtual/seeded-random.ts';
+import type { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { aclGoals, kafkaGoals, kafkaGroupGoals, transactionGoals } from '../../goals.ts';
 import { choose } from '../../world.ts';
 import type { ClusterSwarm } from '../swarm.ts';

@@ -20,7 +20,7 @@ import { decideTransactionEnd } from '../../../../../broker/coordinator/group/co
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
 import { type PartitionKey, producerId } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, producerEpoch } from '../../../../../proto/model/offset.ts';
-import { SeededRandom } from '../../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../../tools/testing/virtual/seeded-random.ts';
 import { Violation } from '../../../../scenario/replication/violation.ts';
 import { imageWithTopics, joinRequest } from '../group-builders.ts';
 

@@ -26,7 +26,7 @@ import { PatternMatcher } from '../../../../../broker/coordinator/group/patterns
 import { topicCatalog } from '../../../../../broker/coordinator/group/subscriptions.ts';
 import { partitionKey } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
-import { VirtualTime } from '../../../../../proto/virtual/virtual-time.ts';
+import { VirtualTime } from '../../../../../tools/testing/virtual/virtual-time.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from '../group-builders.ts';
 
 const metadataImage = imageWithTopics({ a: 4, b: 2, __groups: 3 });

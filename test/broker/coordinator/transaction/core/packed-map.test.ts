@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { PackedMap } from '../../../../../broker/coordinator/transaction/core/packed-map.ts';
-import { SeededRandom } from '../../../../../proto/virtual/seeded-random.ts';
+import { SeededRandom } from '../../../../../tools/testing/virtual/seeded-random.ts';
 import { liveBufferBytes } from '../../../../support/live-heap.ts';
 
 const bytes = (text: string) => Buffer.from(text);

@@ -1,0 +1,34 @@
+/** The program that each node of a lesson runs: `highwater server`, observed by a `NodeReporter`. */
+
+import { loadConfig } from '../../broker/main/config.ts';
+import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
+import { NodeReporter } from '../demo/lessons/harness/node-reporter.ts';
+import type { Command } from '../shared/command-line/command.ts';
+import { runCommandLine } from '../shared/command-line/command-line.ts';
+import { joinParentNetwork } from '../testing/faults/process-network.ts';
+import { serve, serverCommand } from './commands/server.ts';
+
+const stop = new AbortController();
+for (const name of ['SIGINT', 'SIGTERM', 'SIGHUP', 'disconnect'])
+  process.on(name, () => stop.abort(name));
+// The lesson may have exited while this process was loading.
+if (!process.connected) stop.abort('disconnect');
+
+const server: Command = {
+  ...serverCommand,
+  run(context) {
+    const config = loadConfig(context);
+    const reporter = new NodeReporter();
+    const runtime = reporter.instrument(createNodeRuntime(config, context.environment));
+    return serve(config, joinParentNetwork(runtime, config.nodeId), context, (node) =>
+      reporter.watch(node),
+    );
+  },
+};
+process.exit(
+  await runCommandLine(
+    process.argv.slice(2),
+    [{ name: 'server', summary: 'Run one node of a lesson.', load: () => Promise.resolve(server) }],
+    { out: process.stdout, err: process.stderr, signal: stop.signal, environment: process.env },
+  ),
+);

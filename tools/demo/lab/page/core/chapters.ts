@@ -1,0 +1,279 @@
+/** The chapters of the course. Each uses only the terms that it or an earlier one has introduced. */
+
+import { formatDuration, plural } from '../../../../console/web/core/format.ts';
+import type { TimedAction } from '../../messages.ts';
+import { type Chapter, script } from './course.ts';
+import { Evidence } from './evidence.ts';
+
+const send = (...times: number[]): TimedAction[] => times.map((atMs) => ({ kind: 'send', atMs }));
+
+const oneLog: Chapter = {
+  name: 'log',
+  title: 'One log',
+  introduction: [
+    'A *producer* is a program that writes *records*, such as the orders of a shop. It sends them to a server, the *broker* on node 1, which adds each to the end of a list: the *log*.',
+    'A record’s position in the log is its *offset*. The broker answers with an *acknowledgement*, the ✓, and passes the record on to a *consumer*, a program that reads.',
+    'This log is the *partition* `orders/0`. Later chapters explain the other words in the picture.',
+  ],
+  script: script(send(200, 500, 800, 1_200), { minIsr: 1 }, 1),
+  askAtMs: 1_000,
+  question: 'The consumer has read A, B and C. At which offset will record D be stored?',
+  answers: ['At 0, because reading has emptied the log.', 'At 3, behind the others.'],
+  endMs: 1_500,
+  result(facts) {
+    const logEnd = new Evidence(facts).all('replica').at(-1)?.logEnd ?? 0;
+    return {
+      answer: logEnd > 1 ? 1 : 0,
+      explanation: [
+        `D is at offset ${logEnd - 1}, and the log holds all ${logEnd} records: it *ends at* ${logEnd}. Reading removes nothing, so any number of consumers can read the same records in the same order.`,
+        'But there is only one copy. While node 1 is down nobody can write or read, and if its disk breaks, the records are gone.',
+      ],
+    };
+  },
+};
+
+const followers: Chapter = {
+  name: 'followers',
+  title: 'Followers',
+  introduction: [
+    'Now three brokers each keep a copy of the log, a *replica*. One is the *leader*, marked ★: it takes all writes and decides their order. The two *followers* copy its log, and tell it how far they have got.',
+    'Watch record A reach all three. Then the link to node 3 becomes slow.',
+  ],
+  script: script([
+    ...send(200),
+    { kind: 'delay', from: 1, to: [3], delayMs: 200, atMs: 500 },
+    ...send(1_000),
+  ]),
+  askAtMs: 800,
+  question: 'When will the consumer get record B?',
+  answers: [
+    'As soon as the leader has it.',
+    'As soon as one follower has it.',
+    'Only once the slow follower has it too.',
+  ],
+  endMs: 1_800,
+  result(facts) {
+    const run = new Evidence(facts);
+    const readMs = run.delayMs(2, 'read');
+    const [, near = 0, far = 0] = [1, 2, 3].map((node) => run.storedMs(node, 2) - 1_000);
+    return {
+      answer: [near, far].filter((storedMs) => storedMs <= readMs).length,
+      explanation: [
+        `Node 2 had B after ${formatDuration(near)}, and node 3 after ${formatDuration(far)}. The consumer got it after ${formatDuration(readMs)}, when the leader had heard from both.`,
+        'The line in each log is the *high watermark*: the replicas all have what lies to its left. Consumers read only up to there, so they never see a record that could vanish with the leader.',
+      ],
+    };
+  },
+};
+
+const acksLevels: Chapter = {
+  name: 'acks',
+  title: 'The three acks levels',
+  introduction: [
+    'The producer chooses how many copies an acknowledgement stands for. At `acks=leader` that is the leader’s own, at `acks=semi-sync` a majority, here two of three, and at `acks=all` all three.',
+    'Node 3 is now on another continent, 30 ms away, although the picture does not show distance. Record A is sent at `acks=leader`. B will follow at `semi-sync`, and C at `all`.',
+  ],
+  script: script(
+    [
+      ...send(200),
+      { kind: 'configure', settings: { acks: 'semi-sync' }, atMs: 800 },
+      ...send(1_000),
+      { kind: 'configure', settings: { acks: 'all' }, atMs: 1_400 },
+      ...send(1_600),
+    ],
+    { acks: 'leader', network: 'remote-replica' },
+  ),
+  askAtMs: 600,
+  question: 'Whose acknowledgement will have to wait for the distant node?',
+  answers: ['Neither B’s nor C’s.', 'Only that of C, at acks=all.', 'Both B’s and C’s.'],
+  endMs: 2_000,
+  result(facts) {
+    const run = new Evidence(facts);
+    const [leader = 0, semiSync = 0, all = 0] = [1, 2, 3].map((count) =>
+      run.delayMs(count, 'acknowledged'),
+    );
+    return {
+      answer: [semiSync, all].filter((ms) => ms >= 60).length,
+      explanation: [
+        `A was acknowledged after ${formatDuration(leader)}, and B after ${formatDuration(semiSync)}, because nodes 1 and 2 were enough. C took ${formatDuration(all)}: to node 3 and back.`,
+        'More copies cost time, and buy safety. A record at `acks=leader` can be lost with a single machine, as you will see. The other two levels survive that.',
+      ],
+    };
+  },
+};
+
+const isrShrinks: Chapter = {
+  name: 'isr',
+  title: 'The ISR shrinks',
+  introduction: [
+    'If `acks=all` waited for every replica for ever, one broken follower would stop all writes. So the leader waits only for the *in-sync replicas*, or *ISR*: itself, and the followers that keep up.',
+    'The list of them is kept by the *controllers*, three more nodes, which store no records. Record A finds all three replicas in the ISR. Then the link to node 3 is cut.',
+  ],
+  script: script([
+    ...send(200),
+    { kind: 'cut', from: 1, to: [3], atMs: 500 },
+    ...send(1_000, 2_400),
+  ]),
+  askAtMs: 800,
+  question: 'Record B is sent at acks=all, and cannot reach node 3. What happens?',
+  answers: [
+    'It is acknowledged at once, without node 3.',
+    'It waits until node 3 is removed from the ISR.',
+    'It waits until the link is repaired.',
+  ],
+  endMs: 2_700,
+  result(facts) {
+    const run = new Evidence(facts);
+    const [stalledMs = 0, nextMs = 0] = [2, 3].map((count) => run.delayMs(count, 'acknowledged'));
+    const isr = run.all('partition').findLast(({ atMs }) => atMs <= 1_000 + stalledMs)?.isr ?? [];
+    return {
+      answer: stalledMs < 100 ? 0 : isr.includes(3) ? 2 : 1,
+      explanation: [
+        `B waited for ${formatDuration(stalledMs)}. That is the *lag limit*: the leader cannot tell a slow follower from a lost one, so it waits that long. Then it asked the controllers to shrink the ISR to nodes ${isr.join(' and ')}, and those had B.`,
+        `C no longer waited for node 3, and took ${formatDuration(nextMs)}. The price is that B and C have only ${isr.length} copies. Node 3 may rejoin the ISR once it has caught up: take over, and heal the links.`,
+      ],
+    };
+  },
+};
+
+const minIsr: Chapter = {
+  name: 'min-isr',
+  title: 'Too few replicas',
+  introduction: [
+    'The ISR can shrink until only the leader is left. Then “all” would mean one copy. So a partition has a *min ISR*, here 2: the fewest copies that its owner accepts for `acks=all`.',
+    'Both followers crash. A broker that has died is *fenced*: the controllers remove it from the ISR at once. Node 2 will be started again two seconds later.',
+  ],
+  script: script([
+    ...send(200),
+    { kind: 'crash', node: 3, atMs: 500 },
+    { kind: 'crash', node: 2, atMs: 700 },
+    ...send(2_500),
+    { kind: 'restart', node: 2, atMs: 2_700 },
+  ]),
+  askAtMs: 1_000,
+  question: 'Before that, record B is sent at acks=all. What does the leader do?',
+  answers: ['It acknowledges B, since the whole ISR has it.', 'It refuses B.'],
+  endMs: 3_400,
+  result(facts) {
+    const run = new Evidence(facts);
+    const refusals = run.all('message').filter(({ type }) => type === 'refusal').length;
+    return {
+      answer: refusals > 0 ? 1 : 0,
+      explanation: [
+        `The leader refused B ${plural(refusals, 'time')}, and the producer kept trying. After ${formatDuration(run.delayMs(2, 'acknowledged'))}, node 2 was back in the ISR, and B was acknowledged with two copies.`,
+        'The cluster would rather be unavailable than make a promise that one broken disk could break.',
+      ],
+    };
+  },
+};
+
+const failover: Chapter = {
+  name: 'failover',
+  title: 'Failover',
+  introduction: [
+    'When the leader dies, the controllers elect another. That is a *failover*, and it starts a new *epoch*: a numbered term of office, which has its own colour in the logs.',
+    'The link to node 2 is cut, and record B is acknowledged at `acks=semi-sync`, on nodes 1 and 3. Node 2 is still in the ISR. Now node 1 will crash.',
+  ],
+  script: script(
+    [
+      ...send(200),
+      { kind: 'cut', from: 1, to: [2], atMs: 500 },
+      ...send(600),
+      { kind: 'crash', node: 1, atMs: 1_000 },
+      ...send(1_500),
+    ],
+    { acks: 'semi-sync' },
+  ),
+  askAtMs: 800,
+  question: 'Which node will lead?',
+  answers: ['Node 2, which is next in line.', 'Node 3.', 'None, until node 1 is back.'],
+  endMs: 1_900,
+  result(facts) {
+    const run = new Evidence(facts);
+    const [election] = run.all('election');
+    if (election === undefined) return { answer: 2, explanation: ['No leader was elected.'] };
+    const { acknowledged, lost } = run.totalsAt();
+    return {
+      answer: election.leader - 2,
+      explanation: [
+        `The controller asked each replica how far its log reached, and chose node ${election.leader} after ${formatDuration(election.atMs - 1_000)}. ${election.explanation}`,
+        `Node 2 then copied B from it, and the producer found the new leader by itself. Of ${plural(acknowledged, 'acknowledged record')}, ${lost || 'none'} ${lost > 1 ? 'were' : 'was'} lost.`,
+      ],
+    };
+  },
+};
+
+const splitBrain: Chapter = {
+  name: 'split-brain',
+  title: 'Split brain',
+  introduction: [
+    'This time node 1 does not crash. It is cut off from the other nodes, but the producer can still reach it, and gets record B acknowledged at `acks=leader`.',
+    'Its *heartbeats*, the messages that say it is alive, no longer reach the controllers, so they will elect a new leader. Two nodes then believe that they lead: a *split brain*. The new leader will get record C, and then the links are repaired.',
+  ],
+  script: script(
+    [
+      ...send(200),
+      { kind: 'cut', from: 1, to: [2, 3, 4, 5, 6], atMs: 500 },
+      ...send(700, 3_200),
+      { kind: 'heal-all', atMs: 3_800 },
+    ],
+    { acks: 'leader' },
+  ),
+  askAtMs: 900,
+  question: 'Node 1 will have B at offset 1, and the new leader C. What becomes of B?',
+  answers: ['It is kept, because it was acknowledged.', 'It is thrown away.'],
+  endMs: 5_000,
+  result(facts) {
+    const run = new Evidence(facts);
+    const [truncation] = run.all('truncation');
+    const { lost, read } = run.totalsAt();
+    return {
+      answer: lost > 0 ? 1 : 0,
+      explanation: [
+        `The later epoch always wins. When node 1 heard of it, it stepped down and cut its log back to offset ${truncation?.from}. So ${plural(lost, 'acknowledged record')} is lost: the price of \`acks=leader\`.`,
+        `The consumer read ${plural(read, 'record')} and never saw B, which stayed beyond the high watermark. At \`semi-sync\` or \`all\`, node 1 could not have acknowledged B alone, and the producer would have sent it to the new leader.`,
+      ],
+    };
+  },
+};
+
+const lostDisks: Chapter = {
+  name: 'lost-disks',
+  title: 'Lost disks',
+  introduction: [
+    'A node that crashes comes back with its disk. One whose disk has broken comes back empty.',
+    'Records A, B and C are acknowledged at `acks=all`. Then the leader and one follower will both lose their disks, and start again at once.',
+  ],
+  script: script([
+    ...send(200, 400, 600),
+    ...[1, 2].map((node) => ({ kind: 'wipe', node, atMs: 1_000 }) as const),
+    ...[1, 2].map((node) => ({ kind: 'restart', node, atMs: 1_200 }) as const),
+  ]),
+  askAtMs: 800,
+  question: 'Two of the three logs will be empty. What happens to the records?',
+  answers: ['They are lost, because the majority has none.', 'They all come back.'],
+  endMs: 1_900,
+  result(facts) {
+    const run = new Evidence(facts);
+    const [election] = run.all('election');
+    const { acknowledged, lost } = run.totalsAt();
+    return {
+      answer: lost > 0 ? 0 : 1,
+      explanation: [
+        `The controllers noticed that nodes 1 and 2 had new disks, and would not let them lead. Node ${election?.leader} took over, and both copied ${plural(acknowledged - lost, 'record')} from it.`,
+        'A record survives while one replica has it. If the controllers cannot be sure that any replica has every acknowledged record, they wait for one, or for a person who accepts the loss.',
+      ],
+    };
+  },
+};
+
+export const chapters: readonly Chapter[] = [
+  oneLog,
+  followers,
+  acksLevels,
+  isrShrinks,
+  minIsr,
+  failover,
+  splitBrain,
+  lostDisks,
+];
