@@ -38,6 +38,7 @@ const brokerOrder = [
   ['cluster'],
   ['replication'],
   ['storage', 'security'],
+  ['config'],
 ];
 
 /** The folders and top-level files of client/. Each may import only those in later rows. */
@@ -216,7 +217,11 @@ const libraries = [
   restrict(
     'fs',
     '^(node:)?fs(/promises)?$',
-    ['^proto/runtime/node/', '^broker/(main|tiering/object-store)/', '^tools/'],
+    [
+      '^proto/runtime/node/',
+      '^broker/(main|storage/disk|tiering/object-store|metrics/file-descriptors)',
+      '^tools/',
+    ],
     'the FileSystem port',
   ),
   restrict('lmdb', 'node_modules/lmdb', '^proto/runtime/node/', 'the KeyValueStore port'),

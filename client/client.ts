@@ -2,9 +2,9 @@
 
 import { targetReplicas } from '../proto/metadata/eligibility.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { formatHostPort, parseHostPort } from '../proto/model/host-port.ts';
 import type { NodeId, TopicPartition } from '../proto/model/ids.ts';
-import type { Duration } from '../proto/model/units.ts';
+import { formatHostPort, parseHostPort } from '../proto/model/network/host-port.ts';
+import type { Duration } from '../proto/model/settings/units.ts';
 import { abortError } from '../proto/runtime/abort.ts';
 import type { RpcConnector } from '../proto/runtime/rpc.ts';
 import { type Admin, createAdmin } from './admin/admin.ts';

@@ -1,5 +1,5 @@
 /** Time limits for closing the client and its producers, consumers and workers. */
-import type { Duration } from '../proto/model/units.ts';
+import type { Duration } from '../proto/model/settings/units.ts';
 import { type Clock, DeadlineTimer } from '../proto/runtime/clock.ts';
 import { invalidRequest, rejectUnknownOptions, toMs, validateOptions } from './validation.ts';
 

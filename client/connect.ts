@@ -1,7 +1,7 @@
 /** The entry point for applications: opens a client over gRPC, with the real clock. */
 
 import { X509Certificate } from 'node:crypto';
-import { isLoopback, parseHostPort } from '../proto/model/host-port.ts';
+import { isLoopback, parseHostPort } from '../proto/model/network/host-port.ts';
 import {
   type ClientTls,
   createChannelCredentials,

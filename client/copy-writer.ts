@@ -4,7 +4,7 @@ import { adminService } from '../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../proto/model/errors.ts';
 import type { TopicIdPartition } from '../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
-import { guardLockFor, type MirrorPhase } from '../proto/model/topic-state.ts';
+import { guardLockFor, type MirrorPhase } from '../proto/model/settings/topic-state.ts';
 import { withoutEpochs } from './consumer/offset-committer.ts';
 import type { ClientContext } from './context/client-context.ts';
 import { GroupCoordinatorClient } from './context/group-coordinator-client.ts';

@@ -1,6 +1,6 @@
 /** Classifies and describes the errors of requests and of handlers. */
 import { inspect } from 'node:util';
-import { maxStackLength } from '../proto/model/delivery.ts';
+import { maxStackLength } from '../proto/model/coordination/delivery.ts';
 import { asNotWritten, HighwaterError } from '../proto/model/errors.ts';
 
 /**

@@ -3,9 +3,10 @@
  * @module highwater
  */
 
+export type { Acl, AclOperation, ResourceType } from '../proto/model/access/acls.ts';
+export type { UserInfo } from '../proto/model/access/users.ts';
 export type { Acks } from '../proto/model/acks.ts';
-export type { Acl, AclOperation, ResourceType } from '../proto/model/acls.ts';
-export type { StateUsage } from '../proto/model/client-state.ts';
+export type { LockGuard } from '../proto/model/coordination/locks.ts';
 export {
   type ErrorCode,
   type ErrorOutcome,
@@ -13,25 +14,27 @@ export {
   type HighwaterErrorOptions,
 } from '../proto/model/errors.ts';
 export type { NodeId, PartitionNumber, TopicPartition } from '../proto/model/ids.ts';
-export type { LockGuard } from '../proto/model/locks.ts';
+export type { StateUsage } from '../proto/model/limits/client-state.ts';
+export type { Quota, QuotaLimits, RequestUsage } from '../proto/model/limits/quotas.ts';
 export type { LeaderEpoch, Offset } from '../proto/model/offset.ts';
 export type {
   QueueRate,
   QueueSettingName,
   QueueSettings,
   QueueSettingValue,
-} from '../proto/model/queue-settings.ts';
-export type { Quota, QuotaLimits, RequestUsage } from '../proto/model/quotas.ts';
+} from '../proto/model/settings/queue-settings.ts';
 export type {
   EffectiveTopicConfig,
   ExplicitTopicConfig,
   TopicConfig,
   TopicDefaults,
-} from '../proto/model/topic-config.ts';
-export type { InheritableSettingName } from '../proto/model/topic-defaults.ts';
-export type { TopicSettingName, TopicSettingValue } from '../proto/model/topic-settings.ts';
-export type { ByteSize, Duration, QuantityFor } from '../proto/model/units.ts';
-export type { UserInfo } from '../proto/model/users.ts';
+} from '../proto/model/settings/topic-config.ts';
+export type { InheritableSettingName } from '../proto/model/settings/topic-defaults.ts';
+export type {
+  TopicSettingName,
+  TopicSettingValue,
+} from '../proto/model/settings/topic-settings.ts';
+export type { ByteSize, Duration, QuantityFor } from '../proto/model/settings/units.ts';
 export type { BatchHeader } from '../proto/records/batch-header.ts';
 export type { CompressionId, CompressionName } from '../proto/records/compression-id.ts';
 export type { RecordCursor, RecordHeader } from '../proto/records/record-cursor.ts';

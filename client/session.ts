@@ -13,7 +13,7 @@ import {
   type TopicId,
   topicId,
 } from '../proto/model/ids.ts';
-import { limits } from '../proto/model/limits.ts';
+import { limits } from '../proto/model/limits/limits.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../proto/model/offset.ts';
 import { invalidRequest } from './validation.ts';
 

@@ -5,12 +5,12 @@
 
 import { inspect } from 'node:util';
 import { HighwaterError } from '../proto/model/errors.ts';
-import { parseHostPort } from '../proto/model/host-port.ts';
 import { type NodeId, nodeId, type PartitionNumber, partitionNumber } from '../proto/model/ids.ts';
-import { limits } from '../proto/model/limits.ts';
-import { nearestWord } from '../proto/model/nearest-word.ts';
+import { limits } from '../proto/model/limits/limits.ts';
+import { parseHostPort } from '../proto/model/network/host-port.ts';
 import { type Offset, offset } from '../proto/model/offset.ts';
-import { type Duration, parseQuantity, units } from '../proto/model/units.ts';
+import { nearestWord } from '../proto/model/primitives/nearest-word.ts';
+import { type Duration, parseQuantity, units } from '../proto/model/settings/units.ts';
 
 const maxPreviewLength = 100;
 

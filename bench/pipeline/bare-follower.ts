@@ -1,8 +1,8 @@
 /** A bare pipeline follower: verifies and appends each batch, and reports its stored count. */
 import { once } from 'node:events';
 import type { Socket } from 'node:net';
+import { enableFastChecksums } from '../../broker/main/fast-checksums.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
-import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
 import { serveWorker } from '../../tools/bench/load/worker.ts';
 import { BareFile, serveFile } from './bare-file.ts';
 import { dialFrames } from './bare-transport.ts';

@@ -4,8 +4,8 @@
  */
 import net from 'node:net';
 import { ServerCredentials, type ServerDuplexStream } from '@grpc/grpc-js';
+import { enableFastChecksums } from '../../broker/main/fast-checksums.ts';
 import { nextBatch } from '../../proto/records/batch-header.ts';
-import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
 import { serveWorker } from '../../tools/bench/load/worker.ts';
 import { BareFile, serveFile } from './bare-file.ts';
 import { bareMethod, createServer, sendFrame, widenConnections } from './bare-transport.ts';

@@ -4,18 +4,18 @@
  */
 
 import { createHash } from 'node:crypto';
-import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
 import {
   operationsByResourceType,
   principalPrefix,
   type ResourceType,
   validatePrincipal,
-} from '../../proto/model/acls.ts';
+} from '../../proto/model/access/acls.ts';
+import type { RouteOwner } from '../../proto/model/access/users.ts';
+import { LatencyHistogram } from '../../proto/model/cluster/latency-buckets.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { PartitionRef, TopicRef } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
-import type { RouteOwner } from '../../proto/model/users.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { attributeActivity } from '../../proto/runtime/activity.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type BudgetAccount, MemoryBudget } from '../../proto/runtime/memory-budget.ts';

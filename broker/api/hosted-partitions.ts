@@ -2,7 +2,6 @@
  * Resolves the partitions in a request to local replicas, or to errors that redirect the client.
  */
 
-import { addressDetails } from '../../proto/metadata/broker-addresses.ts';
 import { type MetadataImage, type TopicImage, topicNamed } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
@@ -14,10 +13,11 @@ import type {
   TopicId,
   TopicRef,
 } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { LeaderEpoch } from '../../proto/model/offset.ts';
-import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import type { TopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import type { TimestampLimits } from '../../proto/records/produce-check.ts';
+import { addressDetails } from '../cluster/broker-addresses.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 

@@ -1,6 +1,6 @@
 /** The request time and connections that each principal uses on this broker. */
 
-import type { RequestUsage } from '../../proto/model/quotas.ts';
+import type { RequestUsage } from '../../proto/model/limits/quotas.ts';
 
 /** Recent usage is an average over the last one to two windows. */
 const windowMs = 5_000;

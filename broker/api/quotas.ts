@@ -8,8 +8,8 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LimitUsage } from '../../proto/model/limit-usage.ts';
-import type { QuotaLimits, RequestUsage } from '../../proto/model/quotas.ts';
+import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
+import type { QuotaLimits, RequestUsage } from '../../proto/model/limits/quotas.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';

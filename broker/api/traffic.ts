@@ -2,8 +2,9 @@
  * Client traffic statistics since start-up, read by `/metrics` and the web console. They are
  * updated per message, never per record, to keep the data path fast.
  */
-import { LatencyHistogram } from '../../proto/console/latency-buckets.ts';
+
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { LatencyHistogram } from '../../proto/model/cluster/latency-buckets.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import type { MemoryBudget } from '../../proto/runtime/memory-budget.ts';
 import { PrincipalUsage } from './principal-usage.ts';

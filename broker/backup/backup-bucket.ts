@@ -15,13 +15,13 @@ import {
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
-import type { StoredCodec } from '../../proto/model/stored.ts';
+import type { StoredCodec } from '../../proto/model/primitives/stored.ts';
 import { asBuffer } from '../../proto/protobuf/codec-runtime.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import { baseOffsetOf, endOffsetOf } from '../replication/batch-offsets.ts';
 import { logName, parseLogName } from '../storage/log-key.ts';
+import type { ObjectStore } from '../tiering/object-store/object-store.ts';
 import { archiveName, damagedObject } from '../tiering/partition-bucket.ts';
 import { decodeCopy, encodeCopy, type Pause } from './copy-format.ts';
 import { type Point, rangeKey, sequenceOf } from './core/recovery-point.ts';

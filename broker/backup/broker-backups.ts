@@ -6,11 +6,11 @@ import type {
   DescribeBackupResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
-import { describeBlocker } from '../../proto/model/backup-status.ts';
+import { describeBlocker } from '../../proto/model/cluster/backup-status.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
-import { ObjectStoreError, toRemoteError } from '../../proto/runtime/object-store.ts';
 import type { BackupService, PointRequest } from '../api/admin/backup-api.ts';
+import { ObjectStoreError, toRemoteError } from '../tiering/object-store/object-store.ts';
 import {
   BackupCoordinator,
   type BackupCoordinatorOptions,

@@ -2,9 +2,10 @@
  * Refuses a bucket that another version wrote. The format is read from the objects themselves, because
  * losing a separate version object would make a good backup unusable.
  */
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
+
 import { unsupportedFormat } from '../storage/unsupported-format.ts';
 import { bucketFormat, decodeManifest } from '../tiering/bucket-format.ts';
+import type { ObjectStore } from '../tiering/object-store/object-store.ts';
 import { listArchives, listManifests, PartitionBucket } from '../tiering/partition-bucket.ts';
 import { catalogKey } from './backup-bucket.ts';
 import { splitSections } from './copy-format.ts';

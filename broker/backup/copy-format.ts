@@ -3,7 +3,11 @@
  * or more sections. A section is a 4-byte length and a message of the object's type, with the next part of each
  * list. So no decoding limit caps the size of an object, and no tick handles more than one section.
  */
-import { decodeIfValid, encodeStored, type StoredCodec } from '../../proto/model/stored.ts';
+import {
+  decodeIfValid,
+  encodeStored,
+  type StoredCodec,
+} from '../../proto/model/primitives/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { bucketFormat } from '../tiering/bucket-format.ts';
 

@@ -20,7 +20,6 @@ import { type NodeId, parsePartitionKey, type TopicIdPartition } from '../../pro
 import type { Offset } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
-import { toRemoteError } from '../../proto/runtime/object-store.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { type WaitOptions, waitUntil } from '../../proto/runtime/wait-until.ts';
@@ -31,6 +30,7 @@ import type { GroupCoordinators } from '../coordinator/group/group-coordinators.
 import type { QueueCoordinators } from '../queue/queue-coordinators.ts';
 import type { Leadership, Partition } from '../replication/partition.ts';
 import type { RemoteTier } from '../replication/remote-tier.ts';
+import { toRemoteError } from '../tiering/object-store/object-store.ts';
 import { CopySlots, LogCopier } from './log-copier.ts';
 import type { Ownership } from './ownership.ts';
 

@@ -12,9 +12,9 @@ import type {
   StoreLogRequest,
 } from '../../proto/generated/highwater/peer/v1/backup.ts';
 import { type MetadataImage, partitionOf } from '../../proto/metadata/image.ts';
-import { totalLength } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { totalLength } from '../../proto/model/primitives/buffer-retention.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { Random } from '../../proto/runtime/random.ts';

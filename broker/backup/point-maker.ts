@@ -37,7 +37,7 @@ import { groupsTopic, locksTopic, queuesTopic } from '../../proto/metadata/topic
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { holdsProgress } from '../../proto/model/topic-settings.ts';
+import { holdsProgress } from '../../proto/model/settings/topic-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';

@@ -1,9 +1,9 @@
 /** Chooses the recovery point of a restore, which for an unfinished one must stay the same. */
 
 import type { Catalog, PointEntry } from '../../proto/generated/highwater/backup/v1/copies.ts';
+import { parseRestoreOrigin } from '../../proto/model/cluster/restore.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId } from '../../proto/model/ids.ts';
-import { parseRestoreOrigin } from '../../proto/model/restore.ts';
 import type { BackupBucket } from './backup-bucket.ts';
 import { holdReasons } from './core/catalog.ts';
 import type { ExistingTopic } from './restore-plan.ts';

@@ -2,6 +2,7 @@
 
 import type { OffsetCopy } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { Takeover } from '../../proto/generated/highwater/v1/admin.ts';
+import { restoreOrigin } from '../../proto/model/cluster/restore.ts';
 import {
   type ClusterId,
   type PartitionNumber,
@@ -9,10 +10,9 @@ import {
   type TopicId,
 } from '../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
-import { readQueueSettings } from '../../proto/model/queue-settings.ts';
-import { restoreOrigin } from '../../proto/model/restore.ts';
-import { encodeTopicConfig } from '../../proto/model/topic-config.ts';
-import { guardLockFor, type TopicState } from '../../proto/model/topic-state.ts';
+import { readQueueSettings } from '../../proto/model/settings/queue-settings.ts';
+import { encodeTopicConfig } from '../../proto/model/settings/topic-config.ts';
+import { guardLockFor, type TopicState } from '../../proto/model/settings/topic-state.ts';
 import type { SharePosition } from '../queue/core/share-store.ts';
 import { isClaimed } from '../tiering/core/manifest.ts';
 import { emptyArchive } from './archived-log.ts';

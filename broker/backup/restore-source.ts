@@ -19,7 +19,7 @@ import {
   backsUpRecords,
   holdsProgress,
   readTopicSettings,
-} from '../../proto/model/topic-settings.ts';
+} from '../../proto/model/settings/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { StoredBlock } from '../queue/core/share-partition.ts';
 import { parseShareKey, type ShareId, type SharePosition } from '../queue/core/share-store.ts';

@@ -12,7 +12,6 @@ import type {
   PointEntry,
 } from '../../proto/generated/highwater/backup/v1/copies.ts';
 import type { MetadataRecord } from '../../proto/metadata/records.ts';
-import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import {
   type ClusterId,
@@ -20,8 +19,12 @@ import {
   type TopicId,
   type TopicIdPartition,
 } from '../../proto/model/ids.ts';
+import { isOverStateQuota } from '../../proto/model/limits/client-state.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import { explicitTopicSetting, readTopicSetting } from '../../proto/model/topic-settings.ts';
+import {
+  explicitTopicSetting,
+  readTopicSetting,
+} from '../../proto/model/settings/topic-settings.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { type RestoredProgress, toRestoredParts } from '../queue/core/restored-progress.ts';

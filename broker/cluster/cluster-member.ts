@@ -10,7 +10,7 @@
 import { peerKey } from '../../proto/link/dial-scheduler.ts';
 import { emptyHistory, type History, wasAbandoned } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { describeDegradation } from '../../proto/model/degradation.ts';
+import { describeDegradation } from '../../proto/model/cluster/degradation.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type BrokerEpoch, revision } from '../../proto/model/offset.ts';

@@ -1,10 +1,10 @@
-import type { UncheckedAcl } from '../../proto/model/acls.ts';
-import type { DroppedRecords } from '../../proto/model/delivery.ts';
+import type { UncheckedAcl } from '../../proto/model/access/acls.ts';
+import type { RouteOwner, UserCredential } from '../../proto/model/access/users.ts';
+import type { RepairStatus } from '../../proto/model/cluster/repair.ts';
+import type { DroppedRecords } from '../../proto/model/coordination/delivery.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
+import type { Quota } from '../../proto/model/limits/quotas.ts';
 import type { LeaderEpoch, Offset, Revision } from '../../proto/model/offset.ts';
-import type { Quota } from '../../proto/model/quotas.ts';
-import type { RepairStatus } from '../../proto/model/repair.ts';
-import type { RouteOwner, UserCredential } from '../../proto/model/users.ts';
 
 /** The requests that the API sends to the active controller. */
 export interface ControllerGateway {

@@ -13,7 +13,7 @@ import { controlMethods, controlNotices, type PeerMethod } from '../../proto/lin
 import { type LinkRequests, openRequests } from '../../proto/link/requests.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { Term } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';

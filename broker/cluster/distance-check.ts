@@ -1,9 +1,9 @@
 /** Warns when this node's timeouts are too short for its distance from another node. */
 import type { ShortTimeout } from '../../proto/generated/highwater/v1/admin.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { RoundTrips } from '../../proto/runtime/link.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 
 interface DistanceCheckOptions {
   readonly config: Pick<NodeConfig, 'nodeId' | 'sessionMs' | 'electionMs'>;

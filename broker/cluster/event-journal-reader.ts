@@ -9,7 +9,7 @@ import type {
   ReadEventsResponse,
   RecordedEvent,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
-import { type EventPosition, isEventBefore } from '../../proto/model/events.ts';
+import { type EventPosition, isEventBefore } from '../../proto/model/cluster/events.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 
 export interface EventJournalSource {

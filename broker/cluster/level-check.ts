@@ -6,12 +6,12 @@
 import { PeerClient } from '../../proto/link/calls.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
 import { defaultLinkTimings } from '../../proto/link/timings.ts';
-import { HighwaterError } from '../../proto/model/errors.ts';
 import {
   featureLevels,
   isRetiredLevel,
   retiredLevelError,
-} from '../../proto/model/feature-levels.ts';
+} from '../../proto/model/cluster/feature-levels.ts';
+import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Revision } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';

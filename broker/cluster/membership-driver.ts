@@ -7,8 +7,8 @@ import type {
   RegisterBrokerRequest,
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
+import { isRetiredLevel, retiredLevelError } from '../../proto/model/cluster/feature-levels.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isRetiredLevel, retiredLevelError } from '../../proto/model/feature-levels.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { BrokerEpoch, Revision, Term } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';

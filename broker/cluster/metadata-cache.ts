@@ -1,10 +1,10 @@
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
-import { RecentImages } from '../../proto/metadata/recent-images.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision, Term } from '../../proto/model/offset.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import type { ImageChange } from './metadata-follower.ts';
 import type { MetadataSource } from './metadata-source.ts';
+import { RecentImages } from './recent-images.ts';
 
 /** The broker's standing with the controllers. */
 interface MembershipStatus {

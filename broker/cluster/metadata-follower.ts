@@ -18,11 +18,11 @@ import {
   replayInSteps,
   replaySnapshotInSteps,
 } from '../../proto/metadata/replay.ts';
-import { totalLength } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
-import { type Steps } from '../../proto/model/steps.ts';
+import { totalLength } from '../../proto/model/primitives/buffer-retention.ts';
+import { type Steps } from '../../proto/model/primitives/steps.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkCloseReason,

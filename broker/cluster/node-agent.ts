@@ -14,14 +14,14 @@ import { PeerClient, type PeerClientOptions, serveMethod } from '../../proto/lin
 import { nodeMethods } from '../../proto/link/methods.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
-import { allBrokers } from '../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { type LimitUsage, limitFindings } from '../../proto/model/limit-usage.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
-import type { SettingDescription } from '../../proto/model/setting.ts';
+import { type LimitUsage, limitFindings } from '../../proto/model/limits/limit-usage.ts';
+import { allBrokers } from '../../proto/model/settings/broker-settings.ts';
+import type { SettingDescription } from '../../proto/model/settings/setting.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import { type Logger, type LogThreshold, logLevels } from '../../proto/runtime/logger.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { DistanceCheck } from './distance-check.ts';
 import type { NodeReadiness } from './readiness.ts';
 

@@ -6,9 +6,13 @@ import {
   type StatePoolOptions,
   settingsPool,
 } from '../../proto/metadata/state-pool.ts';
-import { principalPrefix } from '../../proto/model/acls.ts';
-import { type StateKind, type StateUsage, usedRatio } from '../../proto/model/client-state.ts';
-import { type LimitUsage, limitRatio } from '../../proto/model/limit-usage.ts';
+import { principalPrefix } from '../../proto/model/access/acls.ts';
+import {
+  type StateKind,
+  type StateUsage,
+  usedRatio,
+} from '../../proto/model/limits/client-state.ts';
+import { type LimitUsage, limitRatio } from '../../proto/model/limits/limit-usage.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';

@@ -4,8 +4,8 @@
  */
 
 import { existsSync, readFileSync } from 'node:fs';
-import { formatHostPort, isWildcardAddress } from '../../proto/model/host-port.ts';
-import { type NodeConfig, nodeFlags, parseNodeConfig } from '../../proto/model/node-settings.ts';
+import { formatHostPort, isWildcardAddress } from '../../proto/model/network/host-port.ts';
+import { type NodeConfig, nodeFlags, parseNodeConfig } from '../config/node-settings.ts';
 import { tuningVariable } from './v8-tuning.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;

@@ -38,7 +38,7 @@ import {
   featureLevels,
   isRetiredLevel,
   retiredLevelError,
-} from '../../proto/model/feature-levels.ts';
+} from '../../proto/model/cluster/feature-levels.ts';
 import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';

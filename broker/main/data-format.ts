@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import { checkDirectoryFormat } from '../storage/data-directory.ts';
+import type { FileSystem } from '../storage/disk/file-system.ts';
 
 /**
  * Throws UNSUPPORTED_VERSION if `root` holds data in another format: that of a node, of its shards, or

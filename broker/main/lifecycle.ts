@@ -2,21 +2,19 @@
 import { noCluster } from '../../proto/link/hello.ts';
 import { createLinkEndpoint } from '../../proto/link/link-endpoint.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
-import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
 import {
   type ClusterId,
   type IncarnationId,
   incarnationId,
   type StorageId,
 } from '../../proto/model/ids.ts';
-import type { LimitUsage } from '../../proto/model/limit-usage.ts';
-import type { NamedAddress } from '../../proto/model/listeners.ts';
-import { checkQuorumAddresses, type NodeConfig } from '../../proto/model/node-settings.ts';
+import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
+import { type Address, formatHostPort } from '../../proto/model/network/host-port.ts';
+import type { NamedAddress } from '../../proto/model/network/listeners.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
-import { ObjectStoreError } from '../../proto/runtime/object-store.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import type { BrokerApi } from '../api/broker-api.ts';
 import { joinOrBootstrap } from '../cluster/bootstrap.ts';
@@ -25,12 +23,14 @@ import { ClusterIdCheck } from '../cluster/cluster-id-check.ts';
 import { ClusterTime } from '../cluster/cluster-time.ts';
 import { NodeAgent } from '../cluster/node-agent.ts';
 import { NodeReadiness } from '../cluster/readiness.ts';
+import { checkQuorumAddresses, type NodeConfig } from '../config/node-settings.ts';
 import type { Scrape } from '../listeners/http/monitoring-routes.ts';
 import type { AccessControl } from '../security/access-control.ts';
 import type { PasswordsOptions } from '../security/login/passwords.ts';
 import { type ListenerPolicies, listenerPolicies } from '../security/login/policy.ts';
 import { DataDirectory, type DirectoryIdentity } from '../storage/data-directory.ts';
 import { DescriptorShortage } from '../storage/descriptor-shortage.ts';
+import { ObjectStoreError } from '../tiering/object-store/object-store.ts';
 import { BrokerRole } from './broker-role.ts';
 import { ControllerRole } from './controller-role.ts';
 import type { NodeComponents, NodeHttp } from './node-http.ts';

@@ -1,11 +1,11 @@
 /** Wires a node's HTTP listener to its health checks, its metrics and, if it is given one, a web console. */
 
-import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import type { LimitUsage } from '../../proto/model/limit-usage.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
+import { formatHostPort } from '../../proto/model/network/host-port.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 import type { NodeReadiness } from '../cluster/readiness.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { fixedMetricsView, metricsAccessCheck } from '../listeners/http/access.ts';
 import type { HttpServer } from '../listeners/http/http-server.ts';
 import {

@@ -14,28 +14,25 @@ import {
   type TcpNetworkOptions,
 } from '../../proto/link/node/tcp-network.ts';
 import type { WireNetwork } from '../../proto/link/wire.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
 import type { AuthenticateCall } from '../../proto/rpc/grpc/admission.ts';
 import type { SchemaFiles } from '../../proto/rpc/grpc/descriptor-index.ts';
 import { GrpcServer, type GrpcServerOptions } from '../../proto/rpc/grpc/server.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { FileSystem } from '../../proto/runtime/file-system.ts';
 import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
 import type { Logger, LogThreshold } from '../../proto/runtime/logger.ts';
-import { fileDescriptorLimit } from '../../proto/runtime/node/file-descriptors.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { packagePath, packageVersion } from '../../proto/runtime/node/package-files.ts';
 import { pinoLogger } from '../../proto/runtime/node/pino-logger.ts';
 import type { ReloadableTls } from '../../proto/runtime/node/tls.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { RpcServer } from '../../proto/runtime/rpc.ts';
 import { withFormatCheck } from '../backup/bucket-check.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import type { InternalTopic } from '../coordinator/runtime/coordinator-runtime.ts';
 import { createHttpServer, type HttpServer } from '../listeners/http/http-server.ts';
+import { fileDescriptorLimit } from '../metrics/file-descriptors.ts';
 import type { Authenticator } from '../security/authenticator.ts';
 import { isSharedWithClients } from '../security/certificate-check.ts';
 import {
@@ -48,7 +45,10 @@ import {
 } from '../security/certificates.ts';
 import type { InspectionWorker } from '../storage/compression/batch-inspector.ts';
 import { InspectionThreads } from '../storage/compression/node/inspection-threads.ts';
+import type { FileSystem } from '../storage/disk/file-system.ts';
+import { nodeFileSystem } from '../storage/disk/node-file-system.ts';
 import type { LogLimits } from '../storage/log-config.ts';
+import type { ObjectStore } from '../tiering/object-store/object-store.ts';
 import { openObjectStore } from '../tiering/object-store/open.ts';
 import type { TieringLimits } from '../tiering/tiering-context.ts';
 import { shareOpenFiles } from './resource-limits.ts';

@@ -1,5 +1,5 @@
 /** Starts a complete node: its roles, with authentication, the HTTP listener and Kafka's protocol. */
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { KafkaListener } from '../listeners/kafka/kafka-listener.ts';
 import { createKafkaRouter } from '../listeners/kafka/routes.ts';
 import { createAccessControl } from '../security/access-setup.ts';

@@ -1,10 +1,10 @@
 /** Divides a node's memory and file descriptors among its components. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LimitUsage } from '../../proto/model/limit-usage.ts';
-import { limits } from '../../proto/model/limits.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { GrpcServerLimits } from '../../proto/rpc/grpc/server.ts';
 import { withSignInRoom } from '../../proto/runtime/node/connection-limits.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { defaultHttpLimits, type HttpLimits } from '../listeners/http/http-limits.ts';
 import { defaultLogLimits, type LogLimits } from '../storage/log-config.ts';
 

@@ -1,19 +1,19 @@
 /** Opens a node's storage: the durable meta store, the rebuildable index store and the logs. */
 import { storedFeatureLevel } from '../../controller/state/quorum-recovery.ts';
 import type { TopicImage } from '../../proto/metadata/image.ts';
-import { isRetiredLevel, retiredLevelError } from '../../proto/model/feature-levels.ts';
+import { isRetiredLevel, retiredLevelError } from '../../proto/model/cluster/feature-levels.ts';
 import type { TopicId } from '../../proto/model/ids.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
-import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { KeyValueStore } from '../../proto/runtime/key-value.ts';
 import type { LinkEndpoint } from '../../proto/runtime/link.ts';
 import { hadRaftState, raftStateLostError } from '../cluster/bootstrap-file.ts';
 import type { ClusterTime } from '../cluster/cluster-time.ts';
 import { awaitSupportedLevel } from '../cluster/level-check.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { topicLogConfig } from '../replication/partition-metadata.ts';
 import type { ChecksummedStore } from '../storage/checksummed-store.ts';
 import type { DataDirectory } from '../storage/data-directory.ts';
 import type { DescriptorShortage } from '../storage/descriptor-shortage.ts';
+import { FileSystemError } from '../storage/disk/file-system.ts';
 import { LogDirectory } from '../storage/log-directory.ts';
 import { savedJournalFloor } from '../storage/log-store.ts';
 import { openIndexStore } from '../storage/segment/index-store.ts';

@@ -8,7 +8,7 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/telemetry.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { type NodeId, parsePartitionKey } from '../../proto/model/ids.ts';
-import type { Steps } from '../../proto/model/steps.ts';
+import type { Steps } from '../../proto/model/primitives/steps.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { runSteps } from '../../proto/runtime/sliced-work.ts';

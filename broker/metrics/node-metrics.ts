@@ -8,9 +8,9 @@ import {
 } from '../../proto/metadata/eligibility.ts';
 import { type MetadataImage, partitionsOn } from '../../proto/metadata/image.ts';
 import { rackSpread } from '../../proto/metadata/racks.ts';
-import { degradationCauses } from '../../proto/model/degradation.ts';
+import { degradationCauses } from '../../proto/model/cluster/degradation.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { limitRatio } from '../../proto/model/limit-usage.ts';
+import { limitRatio } from '../../proto/model/limits/limit-usage.ts';
 import { usageByTopic } from '../api/admin/log-usage.ts';
 import type { TopicTraffic, TrafficStats } from '../api/traffic.ts';
 import type { MaintenanceCounts } from '../replication/log-maintenance.ts';

@@ -2,9 +2,9 @@
 
 import type { BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
+import type { RepairStatus } from '../../proto/model/cluster/repair.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../proto/model/ids.ts';
-import type { LimitUsage } from '../../proto/model/limit-usage.ts';
-import type { RepairStatus } from '../../proto/model/repair.ts';
+import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { PeerRoundTrip, RoundTrips } from '../../proto/runtime/link.ts';
 import { TrafficStats } from '../api/traffic.ts';

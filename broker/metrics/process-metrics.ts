@@ -1,11 +1,7 @@
 /** Metrics of the process, under the names that Prometheus client libraries use where they exist. */
 import { getHeapStatistics } from 'node:v8';
-import {
-  fileDescriptorLimit,
-  openFileDescriptors,
-  residentBytes,
-} from '../../proto/runtime/node/file-descriptors.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
+import { fileDescriptorLimit, openFileDescriptors, residentBytes } from './file-descriptors.ts';
 import { monitorLoopDelay } from './loop-delay.ts';
 import type { MetricsRegistry, Sample } from './registry.ts';
 import { processTicks } from './tick-monitor.ts';

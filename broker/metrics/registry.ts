@@ -4,7 +4,7 @@
  * never taken from client input.
  */
 
-import { runToEnd, type Steps } from '../../proto/model/steps.ts';
+import { runToEnd, type Steps } from '../../proto/model/primitives/steps.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { runSteps } from '../../proto/runtime/sliced-work.ts';

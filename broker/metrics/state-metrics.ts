@@ -1,6 +1,6 @@
 /** Metrics of the state that principals hold on a broker. */
 
-import { type StateUsage, usedRatio } from '../../proto/model/client-state.ts';
+import { type StateUsage, usedRatio } from '../../proto/model/limits/client-state.ts';
 import type { NodeView } from './node-view.ts';
 import type { MetricsRegistry, Sample } from './registry.ts';
 

@@ -13,14 +13,14 @@ import type {
 import { PeerClient, type PeerClientOptions, serveMethod } from '../../proto/link/calls.ts';
 import { telemetryMethods } from '../../proto/link/methods.ts';
 import { acceptRequests } from '../../proto/link/requests.ts';
-import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
+import { describeCoordinatorFailure } from '../../proto/model/cluster/coordinator-failure.ts';
 import type { NodeId, TopicId } from '../../proto/model/ids.ts';
-import { limitFindings } from '../../proto/model/limit-usage.ts';
+import { limitFindings } from '../../proto/model/limits/limit-usage.ts';
 import type { Offset } from '../../proto/model/offset.ts';
 import type { PeerAddress } from '../../proto/runtime/link.ts';
-import { residentBytes } from '../../proto/runtime/node/file-descriptors.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { storageFindings } from '../replication/storage-findings.ts';
+import { residentBytes } from './file-descriptors.ts';
 import type { ConsumerLagMeter } from './group-metrics.ts';
 import { monitorLoopDelay } from './loop-delay.ts';
 import type { NodeView } from './node-view.ts';

@@ -1,18 +1,18 @@
 /** Copies dead records to a queue's dead-letter topic, with the headers that our consumers use. */
 
 import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
-import { totalLength } from '../../proto/model/buffer-retention.ts';
 import {
   deadLetterHeaderPrefix,
   deadLetterKey,
   isCopiedHeader,
   kafkaDeadLetterHeaderPrefix,
-} from '../../proto/model/delivery.ts';
+} from '../../proto/model/coordination/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { type PartitionNumber, partitionNumber } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { Offset } from '../../proto/model/offset.ts';
+import { totalLength } from '../../proto/model/primitives/buffer-retention.ts';
 import type { RecordCursor } from '../../proto/records/record-cursor.ts';
 import type { PlainRecord } from '../../proto/records/record-writer.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';

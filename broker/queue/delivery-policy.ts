@@ -2,7 +2,7 @@
 
 import { type MetadataImage, topicNamed } from '../../proto/metadata/image.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
-import type { QueueSettings } from '../../proto/model/queue-settings.ts';
+import type { QueueSettings } from '../../proto/model/settings/queue-settings.ts';
 import type { DeliveryPolicy } from './core/share-partition.ts';
 
 /**

@@ -1,9 +1,9 @@
 /** Random access to the records of a batch, so that each worker receives only its own. */
 
-import { binarySearch } from '../../proto/model/binary-search.ts';
-import { retainedBytes, totalLength } from '../../proto/model/buffer-retention.ts';
-import { redriveHeaders } from '../../proto/model/delivery.ts';
+import { redriveHeaders } from '../../proto/model/coordination/delivery.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { binarySearch } from '../../proto/model/primitives/binary-search.ts';
+import { retainedBytes, totalLength } from '../../proto/model/primitives/buffer-retention.ts';
 import { type BatchHeader, setAttributes } from '../../proto/records/batch-header.ts';
 import {
   attributeBits,

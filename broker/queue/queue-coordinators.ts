@@ -4,7 +4,7 @@ import type { OpenShareRequest } from '../../proto/generated/highwater/queue/v1/
 import { brokerMethods } from '../../proto/link/methods.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
-import { type Steps } from '../../proto/model/steps.ts';
+import { type Steps } from '../../proto/model/primitives/steps.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';

@@ -18,8 +18,8 @@ import {
 } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
-import type { TopicSettings } from '../../proto/model/topic-settings.ts';
-import { topicState } from '../../proto/model/topic-state.ts';
+import type { TopicSettings } from '../../proto/model/settings/topic-settings.ts';
+import { topicState } from '../../proto/model/settings/topic-state.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import { coordinatorPartition, type MetadataSource } from '../cluster/metadata-source.ts';

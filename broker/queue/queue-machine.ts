@@ -3,7 +3,7 @@ import {
   ShareBlockValue,
   ShareHeadValue,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
-import { encodeStored } from '../../proto/model/stored.ts';
+import { encodeStored } from '../../proto/model/primitives/stored.ts';
 import type { StateMachine, StoredRecord } from '../coordinator/runtime/state-machine.ts';
 import {
   type QueueRecord,

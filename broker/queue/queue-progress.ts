@@ -8,13 +8,13 @@ import {
 import type { ListJobsResponse } from '../../proto/generated/highwater/v1/queue.ts';
 import { brokerMethods } from '../../proto/link/methods.ts';
 import { type MetadataImage, type QueueImage } from '../../proto/metadata/image.ts';
-import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../proto/model/failure.ts';
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { invariant } from '../../proto/model/invariant.ts';
+import { isOverStateQuota } from '../../proto/model/limits/client-state.ts';
 import { leaderEpoch, type Offset, offset, type Revision } from '../../proto/model/offset.ts';
-import { encodeStored } from '../../proto/model/stored.ts';
+import { encodeStored } from '../../proto/model/primitives/stored.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';

@@ -7,12 +7,16 @@
  */
 
 import type { QueueImage } from '../../proto/metadata/image.ts';
-import { retainedBytes } from '../../proto/model/buffer-retention.ts';
-import { deliverAtHeader, parseDueMs, redriveHeaders } from '../../proto/model/delivery.ts';
+import {
+  deliverAtHeader,
+  parseDueMs,
+  redriveHeaders,
+} from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionRef } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
+import { retainedBytes } from '../../proto/model/primitives/buffer-retention.ts';
 import { batchHeaders } from '../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';

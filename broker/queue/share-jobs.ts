@@ -5,7 +5,7 @@ import type {
   ListShareJobsRequest,
 } from '../../proto/generated/highwater/queue/v1/records.ts';
 import type { ListJobsResponse } from '../../proto/generated/highwater/v1/queue.ts';
-import { jobPageLimits, listedContent } from '../../proto/model/delivery.ts';
+import { jobPageLimits, listedContent } from '../../proto/model/coordination/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
 import type { ChangeOutcome, ListedRecord, ListedState } from './core/share-partition.ts';

@@ -9,10 +9,10 @@
 import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
 import { StateAccount } from '../../proto/metadata/state-pool.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
-import type { DroppedRecords } from '../../proto/model/delivery.ts';
+import type { DroppedRecords } from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionRef } from '../../proto/model/ids.ts';
-import type { LimitUsage } from '../../proto/model/limit-usage.ts';
+import type { LimitUsage } from '../../proto/model/limits/limit-usage.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';

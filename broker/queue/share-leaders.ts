@@ -1,8 +1,8 @@
 /** The share partitions that this broker leads: opened on demand, and closed with their leadership. */
 
-import { groupSubject } from '../../proto/console/event-subjects.ts';
 import { type MetadataImage, type QueueImage } from '../../proto/metadata/image.ts';
-import type { DroppedRecords } from '../../proto/model/delivery.ts';
+import { groupSubject } from '../../proto/model/cluster/event-subjects.ts';
+import type { DroppedRecords } from '../../proto/model/coordination/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
 import {
   createFailure,
@@ -11,7 +11,7 @@ import {
   failureToError,
 } from '../../proto/model/failure.ts';
 import { producerId, type TopicIdPartition } from '../../proto/model/ids.ts';
-import { type Steps } from '../../proto/model/steps.ts';
+import { type Steps } from '../../proto/model/primitives/steps.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { MemoryBudget } from '../../proto/runtime/memory-budget.ts';

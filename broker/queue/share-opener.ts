@@ -7,8 +7,8 @@
  */
 
 import { type QueueImage, topicNamed } from '../../proto/metadata/image.ts';
-import { isOverStateQuota } from '../../proto/model/client-state.ts';
-import type { Steps } from '../../proto/model/steps.ts';
+import { isOverStateQuota } from '../../proto/model/limits/client-state.ts';
+import type { Steps } from '../../proto/model/primitives/steps.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { runSteps } from '../../proto/runtime/sliced-work.ts';

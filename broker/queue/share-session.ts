@@ -10,7 +10,7 @@ import { brokerMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import { topicNamed } from '../../proto/metadata/image.ts';
 import { queuesTopic } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { encodeStored } from '../../proto/model/stored.ts';
+import { encodeStored } from '../../proto/model/primitives/stored.ts';
 import type { BrokerCalls } from '../cluster/broker-calls.ts';
 import type { MetadataSource } from '../cluster/metadata-source.ts';
 import type { StoredBlock } from './core/share-partition.ts';

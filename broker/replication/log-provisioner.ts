@@ -1,7 +1,7 @@
 import type { TopicIdPartition } from '../../proto/model/ids.ts';
-import { FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
+import { FileSystemError } from '../storage/disk/file-system.ts';
 import { diskFullRetryMs } from '../storage/log/log-writer.ts';
 import type { LogDirectory } from '../storage/log-directory.ts';
 import { logName } from '../storage/log-key.ts';

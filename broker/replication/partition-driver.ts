@@ -14,7 +14,7 @@ import {
   type Offset,
   offset,
 } from '../../proto/model/offset.ts';
-import { SequenceMap } from '../../proto/model/queue.ts';
+import { SequenceMap } from '../../proto/model/primitives/queue.ts';
 import { type BatchHeader, batchHeaders, stampBatch } from '../../proto/records/batch-header.ts';
 import {
   encodeMarker,

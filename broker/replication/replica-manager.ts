@@ -22,7 +22,7 @@ import { spansQuorumRecovery } from '../../proto/metadata/quorum-recovery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
 import { type Offset, offset } from '../../proto/model/offset.ts';
-import { runToEnd, type Steps } from '../../proto/model/steps.ts';
+import { runToEnd, type Steps } from '../../proto/model/primitives/steps.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../proto/runtime/sliced-work.ts';

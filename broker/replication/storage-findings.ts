@@ -1,6 +1,7 @@
 /** Collects the states of this broker's logs that need an operator, for health and the web console. */
+
+import type { StorageFindings } from '../../proto/model/cluster/storage-findings.ts';
 import type { TopicId, TopicIdPartition } from '../../proto/model/ids.ts';
-import type { StorageFindings } from '../../proto/model/storage-findings.ts';
 import { describeOffsets } from '../storage/core/damaged-ranges.ts';
 import type { LogMaintenance } from './log-maintenance.ts';
 import type { BatchRepairs } from './repair/batch-repairs.ts';

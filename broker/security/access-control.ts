@@ -1,9 +1,9 @@
 /** A node's authentication, authorization and audit log, which all of its listeners share. */
 
 import type { MetadataImage } from '../../proto/metadata/image.ts';
-import { canonicalIpAddress, parseHostPort } from '../../proto/model/host-port.ts';
-import type { NamedListener } from '../../proto/model/listeners.ts';
-import type { RouteOwner } from '../../proto/model/users.ts';
+import type { RouteOwner } from '../../proto/model/access/users.ts';
+import { canonicalIpAddress, parseHostPort } from '../../proto/model/network/host-port.ts';
+import type { NamedListener } from '../../proto/model/network/listeners.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { parseBasicCredentials } from '../../proto/security/authorization-header.ts';
 import type { AuditLog } from './audit-log.ts';

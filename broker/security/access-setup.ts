@@ -1,10 +1,10 @@
 /** Builds a node's access control from its settings: the tokens file, passwords and OIDC. */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isLoopback } from '../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import { isLoopback } from '../../proto/model/network/host-port.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { type Logger, silentLogger } from '../../proto/runtime/logger.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { AccessControl } from './access-control.ts';
 import { AuditLog } from './audit-log.ts';
 import {

@@ -8,10 +8,10 @@
  * further lines, and a client that exceeds a limit waits for its response instead.
  */
 
-import type { Acl } from '../../proto/model/acls.ts';
+import type { Acl } from '../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { LogFields, Logger } from '../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';

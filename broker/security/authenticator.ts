@@ -1,6 +1,6 @@
 /** Establishes who a client is. Every mechanism yields an `Identity`, which ACLs know by its name. */
 
-import { anonymousName } from '../../proto/model/client-state.ts';
+import { anonymousName } from '../../proto/model/limits/client-state.ts';
 import type { RpcCallContext } from '../../proto/runtime/rpc.ts';
 import type { Role } from './core/acl-index.ts';
 

@@ -6,7 +6,6 @@
  * so it rejects requests with a retriable error.
  */
 
-import { isSummarySubject, parseGroupSubject } from '../../proto/console/event-subjects.ts';
 import { emptyImage, type MetadataImage } from '../../proto/metadata/image.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
 import {
@@ -14,9 +13,10 @@ import {
   type AclOperation,
   clusterResourceName,
   type ResourceType,
-} from '../../proto/model/acls.ts';
+} from '../../proto/model/access/acls.ts';
+import { isSummarySubject, parseGroupSubject } from '../../proto/model/cluster/event-subjects.ts';
 import type { ErrorCode, ErrorDetails } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { AuditLog } from './audit-log.ts';
 import type { Principal } from './authenticator.ts';
 import { AclIndex, indexOfAcls } from './core/acl-index.ts';

@@ -6,8 +6,12 @@
  */
 import { X509Certificate } from 'node:crypto';
 import { hasPeerName, isCertifiedFor } from '../../proto/link/node/certificate-checks.ts';
-import { type Address, isLoopback, isWildcardAddress } from '../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import {
+  type Address,
+  isLoopback,
+  isWildcardAddress,
+} from '../../proto/model/network/host-port.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import { type CertificatePath, findSharedAuthority, isValidAt } from './certificate-path.ts';
 
 /** A host name that the certificate must cover, and the setting that it comes from. */

@@ -8,8 +8,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { checkChain } from '../../proto/link/node/certificate-checks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isLoopback } from '../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../proto/model/node-settings.ts';
+import { isLoopback } from '../../proto/model/network/host-port.ts';
 import type { ClientTls } from '../../proto/rpc/grpc/connector.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
@@ -18,6 +17,7 @@ import {
   type ServerTls,
   validateCaCertificate,
 } from '../../proto/runtime/node/tls.ts';
+import type { NodeConfig } from '../config/node-settings.ts';
 import {
   checkClientCa,
   checkClientHost,

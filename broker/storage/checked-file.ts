@@ -4,8 +4,8 @@
  */
 import { invariant } from '../../proto/model/invariant.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
-import { type FileSystem, writeAll } from '../../proto/runtime/file-system.ts';
 import { damagedFile } from './damaged-file.ts';
+import { type FileSystem, writeAll } from './disk/file-system.ts';
 
 /** A larger file cannot be one of ours, and is rejected unread. */
 const maxFileBytes = 64 * 1024;

@@ -22,14 +22,14 @@ import {
   storageId,
 } from '../../proto/model/ids.ts';
 import { type BrokerEpoch, brokerEpoch } from '../../proto/model/offset.ts';
+import { type CheckedContent, readCheckedFile, writeCheckedFile } from './checked-file.ts';
+import { damagedFile } from './damaged-file.ts';
 import {
   type DirectoryLock,
   type FileSystem,
   FileSystemError,
   writeAll,
-} from '../../proto/runtime/file-system.ts';
-import { type CheckedContent, readCheckedFile, writeCheckedFile } from './checked-file.ts';
-import { damagedFile } from './damaged-file.ts';
+} from './disk/file-system.ts';
 import { syncAncestors } from './flush/directory-sync.ts';
 import { unsupportedFormat } from './unsupported-format.ts';
 

@@ -6,9 +6,9 @@
  * Repeating an operation is safe, because it failed to open its file and so has flushed nothing.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
-import { type FileSystem, FileSystemError } from '../../proto/runtime/file-system.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
+import { type FileSystem, FileSystemError } from './disk/file-system.ts';
 
 const retryMs = { first: 10, max: 500 };
 /** A shortage counts as over after this long without a failure. */

@@ -7,7 +7,7 @@
  * commit that fails for lack of space is fatal.
  */
 import type { Clock } from '../../proto/runtime/clock.ts';
-import type { FileSystem } from '../../proto/runtime/file-system.ts';
+import type { FileSystem } from './disk/file-system.ts';
 
 const maxSampleAgeMs = 1_000;
 /** Resample after using this fraction of the available space: other nodes may share the disk. */

@@ -14,9 +14,9 @@ import {
   Page,
 } from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { leaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import { decodeIfValid, encodeStored } from '../../proto/model/stored.ts';
+import { decodeIfValid, encodeStored } from '../../proto/model/primitives/stored.ts';
 import { batchHeaders, readBatchHeader } from '../../proto/records/batch-header.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { beginEpoch, type EpochHistory, latestEpoch } from '../storage/core/epoch-history.ts';

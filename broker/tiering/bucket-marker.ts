@@ -5,7 +5,7 @@
  */
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId } from '../../proto/model/ids.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
+import type { ObjectStore } from './object-store/object-store.ts';
 
 export async function writeMarker(store: ObjectStore, cluster: ClusterId): Promise<void> {
   await store.put(markerKey(cluster), []);

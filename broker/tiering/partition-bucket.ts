@@ -15,7 +15,6 @@ import type { Offset } from '../../proto/model/offset.ts';
 import { asBuffer } from '../../proto/protobuf/codec-runtime.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
-import type { ObjectStore } from '../../proto/runtime/object-store.ts';
 import type { ProducerSnapshot } from '../storage/core/producer-state.ts';
 import { parseLogName } from '../storage/log-key.ts';
 import { decodeProducers } from '../storage/log-metadata.ts';
@@ -31,6 +30,7 @@ import {
 } from './bucket-format.ts';
 import { appendObject, appendPage, extentAt, extentsFrom } from './core/manifest.ts';
 import { isAbandoned } from './core/tiering-policy.ts';
+import type { ObjectStore } from './object-store/object-store.ts';
 
 export interface StoredManifest {
   readonly manifest: Manifest;

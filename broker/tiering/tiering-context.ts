@@ -7,11 +7,11 @@ import { invariant } from '../../proto/model/invariant.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';
-import { type ObjectStore, toRemoteError } from '../../proto/runtime/object-store.ts';
 import { RateLimitedLogger } from '../../proto/runtime/rate-limited-logger.ts';
 import type { BlockBatches } from './bucket-format.ts';
 import { requireMarker } from './bucket-marker.ts';
 import { DownloadCache } from './download-cache.ts';
+import { type ObjectStore, toRemoteError } from './object-store/object-store.ts';
 import { type ArchiveKey, PartitionBucket, type StoredManifest } from './partition-bucket.ts';
 
 const MiB = 1024 * 1024;

@@ -9,7 +9,7 @@ import type { Manifest } from '../../proto/generated/highwater/tiering/v1/bucket
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../proto/model/offset.ts';
-import type { TopicSettings } from '../../proto/model/topic-settings.ts';
+import type { TopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { schedulerOf } from '../../proto/runtime/scheduler.ts';
 import { endOfTick } from '../../proto/runtime/tick.ts';

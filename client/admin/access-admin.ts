@@ -11,16 +11,16 @@ import {
   operationsByResourceType,
   parseNamePattern,
   type ResourceType,
-} from '../../proto/model/acls.ts';
-import { stateHeapSetting } from '../../proto/model/broker-settings.ts';
-import type { StateUsage } from '../../proto/model/client-state.ts';
+} from '../../proto/model/access/acls.ts';
+import { scramMechanisms, type UserInfo } from '../../proto/model/access/users.ts';
+import type { StateUsage } from '../../proto/model/limits/client-state.ts';
 import {
   type Quota,
   type QuotaLimits,
   quotaLimitNames,
   type RequestUsage,
-} from '../../proto/model/quotas.ts';
-import { scramMechanisms, type UserInfo } from '../../proto/model/users.ts';
+} from '../../proto/model/limits/quotas.ts';
+import { stateHeapSetting } from '../../proto/model/settings/broker-settings.ts';
 import { credentialsForPassword } from '../../proto/security/scram-credentials.ts';
 import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
 import {

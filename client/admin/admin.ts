@@ -1,5 +1,5 @@
 import { type TopicPartition } from '../../proto/model/ids.ts';
-import type { TopicConfig, TopicDefaults } from '../../proto/model/topic-config.ts';
+import type { TopicConfig, TopicDefaults } from '../../proto/model/settings/topic-config.ts';
 import type { LogLevel } from '../../proto/runtime/logger.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';

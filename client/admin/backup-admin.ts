@@ -1,7 +1,7 @@
 /** Lists, makes and holds the recovery points in a cluster's bucket. */
 
 import { adminService, type BackupStatus } from '../../proto/generated/highwater/v1/admin.ts';
-import { describeBlocker } from '../../proto/model/backup-status.ts';
+import { describeBlocker } from '../../proto/model/cluster/backup-status.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';

@@ -14,7 +14,7 @@ import {
   effectiveMinIsr,
   effectiveSemiSyncReplicas,
   readTopicSettings,
-} from '../../proto/model/topic-settings.ts';
+} from '../../proto/model/settings/topic-settings.ts';
 import type { ClusterView, TopicView } from '../metadata/cluster-view.ts';
 
 /** A replica that cannot currently be moved off a broker that is being removed. */

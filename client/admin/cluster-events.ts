@@ -4,8 +4,8 @@ import {
   type JournalEvent,
   type WatchEventsRequest,
 } from '../../proto/generated/highwater/v1/admin.ts';
+import { isEventBefore } from '../../proto/model/cluster/events.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isEventBefore } from '../../proto/model/events.ts';
 import {
   abortError,
   forwardAbort,

@@ -1,11 +1,15 @@
 /** Compares the settings that an application declares with those of an existing topic or queue. */
 import type { Topic } from '../../proto/generated/highwater/v1/metadata.ts';
 import { targetReplicas } from '../../proto/metadata/eligibility.ts';
-import { queueSettings } from '../../proto/model/queue-settings.ts';
-import { listItems, normalizeSetting, type SettingDefinition } from '../../proto/model/setting.ts';
-import { encodeTopicConfig, type TopicConfig } from '../../proto/model/topic-config.ts';
-import { describeTopicSettings } from '../../proto/model/topic-defaults.ts';
-import { acceptedTopicSettings } from '../../proto/model/topic-settings.ts';
+import { queueSettings } from '../../proto/model/settings/queue-settings.ts';
+import {
+  listItems,
+  normalizeSetting,
+  type SettingDefinition,
+} from '../../proto/model/settings/setting.ts';
+import { encodeTopicConfig, type TopicConfig } from '../../proto/model/settings/topic-config.ts';
+import { describeTopicSettings } from '../../proto/model/settings/topic-defaults.ts';
+import { acceptedTopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { optionsBySetting } from './queues/queue-config.ts';
 
 /** A setting whose value in the cluster is not the declared one. */

@@ -7,12 +7,12 @@ import {
   type HoldingQueue,
   type RepairStatus,
 } from '../../proto/generated/highwater/v1/admin.ts';
-import { describeCoordinatorFailure } from '../../proto/model/coordinator-failure.ts';
-import { describeDegradation } from '../../proto/model/degradation.ts';
+import { describeCoordinatorFailure } from '../../proto/model/cluster/coordinator-failure.ts';
+import { describeDegradation } from '../../proto/model/cluster/degradation.ts';
+import { storageNotes, storageProblems } from '../../proto/model/cluster/storage-findings.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { storageNotes, storageProblems } from '../../proto/model/storage-findings.ts';
-import { topicState } from '../../proto/model/topic-state.ts';
+import { topicState } from '../../proto/model/settings/topic-state.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { validateNodeId, validateOptions, withDurations } from '../validation.ts';

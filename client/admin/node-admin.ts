@@ -6,8 +6,8 @@ import {
   type DescribeNodeResponse,
 } from '../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { formatHostPort } from '../../proto/model/network/host-port.ts';
 import { type LogLevel, logLevels } from '../../proto/runtime/logger.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';

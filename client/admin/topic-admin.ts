@@ -10,9 +10,9 @@ import {
   encodeTopicConfig,
   type TopicConfig,
   type TopicDefaults,
-} from '../../proto/model/topic-config.ts';
-import { brokerSettingName } from '../../proto/model/topic-defaults.ts';
-import type { TopicSettingName } from '../../proto/model/topic-settings.ts';
+} from '../../proto/model/settings/topic-config.ts';
+import { brokerSettingName } from '../../proto/model/settings/topic-defaults.ts';
+import type { TopicSettingName } from '../../proto/model/settings/topic-settings.ts';
 import type { AdminCalls, RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { withJson } from '../json.ts';

@@ -8,8 +8,8 @@
 
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { type Address, formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
+import { type Address, formatHostPort } from '../../proto/model/network/host-port.ts';
 import { isMisdirected, targetHeaders } from '../../proto/rpc/call-target.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type {

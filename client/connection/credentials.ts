@@ -4,7 +4,7 @@
  */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isLoopback, parseHostPort } from '../../proto/model/host-port.ts';
+import { isLoopback, parseHostPort } from '../../proto/model/network/host-port.ts';
 import { withHeaders } from '../../proto/rpc/channel-headers.ts';
 import { abortError } from '../../proto/runtime/abort.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';

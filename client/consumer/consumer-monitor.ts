@@ -1,6 +1,6 @@
 /** Logs a consumer's events, and warns when it is waiting for a topic or for its group. */
 
-import { nearestWord } from '../../proto/model/nearest-word.ts';
+import { nearestWord } from '../../proto/model/primitives/nearest-word.ts';
 import type { LogFields } from '../../proto/runtime/logger.ts';
 import { describeCause, stallMs, type WarningCode } from '../client-log.ts';
 import type { ClientContext } from '../context/client-context.ts';

@@ -2,8 +2,8 @@
 
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { type Isolation, isolations } from '../reader/reader-options.ts';
 import type { InvalidRecordListener } from '../typed/record-decoder.ts';
 import { type Topic, topicNameOf } from '../typed/topic.ts';

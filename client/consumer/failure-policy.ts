@@ -3,7 +3,7 @@ import {
   deadLetterHeaderPrefix,
   deadLetterKey,
   isCopiedHeader,
-} from '../../proto/model/delivery.ts';
+} from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';
 import { stallMs } from '../client-log.ts';

@@ -19,7 +19,7 @@ import {
   type TopicPartitions,
 } from '../../proto/generated/highwater/v1/group.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { RoundTripEstimate } from '../../proto/model/round-trip.ts';
+import { RoundTripEstimate } from '../../proto/model/network/round-trip.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import type { Timer } from '../../proto/runtime/clock.ts';
 import { type FailedAttempts, retry } from '../../proto/runtime/retry.ts';

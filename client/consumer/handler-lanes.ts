@@ -7,8 +7,8 @@
  * busy lanes accept extra records (within memory limits) so that later ones can be dispatched.
  */
 import { AsyncResource } from 'node:async_hooks';
-import { copyTogether, RetentionMonitor } from '../../proto/model/buffer-retention.ts';
-import { Queue } from '../../proto/model/queue.ts';
+import { copyTogether, RetentionMonitor } from '../../proto/model/primitives/buffer-retention.ts';
+import { Queue } from '../../proto/model/primitives/queue.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { EventLoopGuard } from '../reader/event-loop-guard.ts';
 import type { ReadRecord } from '../records/read-record.ts';

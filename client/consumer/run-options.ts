@@ -1,6 +1,6 @@
 /** The options that `Consumer.run` and `Consumer.transform` share, and their validation. */
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { type DeadLetterTopic, deadLetterNameOf } from '../typed/topic.ts';
 import {
   formatValue,

@@ -7,7 +7,7 @@
  */
 
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Revision } from '../../proto/model/offset.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { CallOptions, UnaryMethod } from '../../proto/runtime/rpc.ts';

@@ -4,8 +4,8 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import { type ErrorCode, HighwaterError } from '../../proto/model/errors.ts';
-import type { QueueSettingName } from '../../proto/model/queue-settings.ts';
-import type { TopicSettingName } from '../../proto/model/topic-settings.ts';
+import type { QueueSettingName } from '../../proto/model/settings/queue-settings.ts';
+import type { TopicSettingName } from '../../proto/model/settings/topic-settings.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { Admin } from '../admin/admin.ts';
 import {

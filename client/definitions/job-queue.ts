@@ -1,6 +1,6 @@
 /** The two sides of a defined queue: adding jobs through a producer, and running them on a worker. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import type { RecordHeaders } from '../../proto/records/record-writer.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { CloseOptions } from '../closing.ts';

@@ -1,7 +1,7 @@
 /** Queue definitions: a queue with its topic, its dead-letter topic and its settings, as plain data. */
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
-import { validateQueueSetting } from '../../proto/model/queue-settings.ts';
-import { formatSettingError } from '../../proto/model/setting.ts';
+import { validateQueueSetting } from '../../proto/model/settings/queue-settings.ts';
+import { formatSettingError } from '../../proto/model/settings/setting.ts';
 import {
   type QueueConfig,
   queueOptionNames,

@@ -1,9 +1,9 @@
 /** Keeps the leases of a client's locks alive, with one timer and one request per broker. */
 import { type LockRenewal, lockService } from '../../proto/generated/highwater/v1/lock.ts';
+import { lockLost } from '../../proto/model/coordination/locks.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
-import { limits } from '../../proto/model/limits.ts';
-import { lockLost } from '../../proto/model/locks.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { listenForAbort } from '../../proto/runtime/abort.ts';
 import { type Clock, DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { LockRouter } from './lock-router.ts';

@@ -3,9 +3,9 @@ import {
   type LockClaim,
   lockService,
 } from '../../proto/generated/highwater/v1/lock.ts';
+import { checkLockName, type LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
-import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { withJson } from '../json.ts';

@@ -5,10 +5,10 @@ import {
   lockService,
   type ReleaseLockRequest,
 } from '../../proto/generated/highwater/v1/lock.ts';
+import { checkLockName, checkLockTerms, lockLost } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { checkLockName, checkLockTerms, lockLost } from '../../proto/model/locks.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';

@@ -5,7 +5,7 @@
 
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { internalPartition } from '../../proto/records/internal-partition.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { Backoff } from '../../proto/runtime/backoff.ts';

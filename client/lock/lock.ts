@@ -1,7 +1,7 @@
 import { lockService } from '../../proto/generated/highwater/v1/lock.ts';
 import { metadataService } from '../../proto/generated/highwater/v1/metadata.ts';
+import { checkLockName, type LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { checkLockName, type LockGuard } from '../../proto/model/locks.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';
 import type { ClientContext } from '../context/client-context.ts';

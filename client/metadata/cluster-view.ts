@@ -10,8 +10,8 @@ import type {
   Partition,
   Topic,
 } from '../../proto/generated/highwater/v1/metadata.ts';
-import { formatHostPort } from '../../proto/model/host-port.ts';
 import type { NodeId, PartitionNumber, TopicId, TopicPartition } from '../../proto/model/ids.ts';
+import { formatHostPort } from '../../proto/model/network/host-port.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 
 /** One topic as the client sees it. */

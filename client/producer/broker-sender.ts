@@ -16,8 +16,8 @@ import {
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
-import { limits } from '../../proto/model/limits.ts';
-import { SequenceMap } from '../../proto/model/queue.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
+import { SequenceMap } from '../../proto/model/primitives/queue.ts';
 import type { CompressionCodec } from '../../proto/records/compression/codec.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream, RpcStreamHandlers } from '../../proto/runtime/rpc.ts';

@@ -9,7 +9,7 @@
  *    `spareBytes`. Without the spare, a producer at its limit would pool nothing when it matters
  *    most.
  */
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { BufferAllocator } from '../../proto/records/record-writer.ts';
 
 /** A batch accepts records until it reaches its target size, so it usually overshoots. */

@@ -12,7 +12,7 @@ import { type Acks, acksLevels } from '../../proto/model/acks.ts';
 import { asMaybeWritten, HighwaterError } from '../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../proto/model/offset.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { retry, timeoutUntil } from '../../proto/runtime/retry.ts';
 import type { ClientContext } from '../context/client-context.ts';

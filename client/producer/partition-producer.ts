@@ -8,9 +8,9 @@
 
 import type { Receipt as WireReceipt } from '../../proto/generated/highwater/v1/produce.ts';
 import type { Acks } from '../../proto/model/acks.ts';
+import type { LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError, type HighwaterErrorOptions } from '../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../proto/model/ids.ts';
-import type { LockGuard } from '../../proto/model/locks.ts';
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { batchChunkBytes } from '../../proto/records/record-writer.ts';
 import { backoffDelayMs } from '../../proto/runtime/backoff.ts';

@@ -1,9 +1,9 @@
 /** The options of a producer and of its sends, with their defaults and validation. */
 
 import { type Acks, acksLevels } from '../../proto/model/acks.ts';
+import type { LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LockGuard } from '../../proto/model/locks.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { type CompressionName, compressionNames } from '../../proto/records/compression-id.ts';
 import type { ProducerRecord } from '../records/producer-record.ts';
 import { type Session, validateSession } from '../session.ts';

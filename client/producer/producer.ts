@@ -5,8 +5,8 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Acks } from '../../proto/model/acks.ts';
+import type { LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LockGuard } from '../../proto/model/locks.ts';
 import { abortError, throwIfAborted } from '../../proto/runtime/abort.ts';
 import { endOfTick } from '../../proto/runtime/tick.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';

@@ -11,11 +11,11 @@
  */
 
 import type { Acks } from '../../proto/model/acks.ts';
+import type { LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
-import type { LockGuard } from '../../proto/model/locks.ts';
-import { SequenceMap } from '../../proto/model/queue.ts';
-import { type TopicSettings } from '../../proto/model/topic-settings.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
+import { SequenceMap } from '../../proto/model/primitives/queue.ts';
+import { type TopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { batchHeaderBytes } from '../../proto/records/batch-layout.ts';
 import { missingKeyError } from '../../proto/records/produce-check.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';

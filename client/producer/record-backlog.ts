@@ -6,10 +6,10 @@
  */
 
 import type { Acks } from '../../proto/model/acks.ts';
+import type { LockGuard } from '../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { LockGuard } from '../../proto/model/locks.ts';
 import type { Offset } from '../../proto/model/offset.ts';
-import { Queue } from '../../proto/model/queue.ts';
+import { Queue } from '../../proto/model/primitives/queue.ts';
 import { forwardAbort } from '../../proto/runtime/abort.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { awaitTopic } from '../context/topic-lookup.ts';

@@ -6,7 +6,7 @@ import {
   effectiveMinIsr,
   readTopicSettings,
   type TopicSettings,
-} from '../../proto/model/topic-settings.ts';
+} from '../../proto/model/settings/topic-settings.ts';
 import type { Random } from '../../proto/runtime/random.ts';
 import type { TopicView } from '../metadata/cluster-view.ts';
 import type { MetadataWatcher } from '../metadata/metadata-watcher.ts';

@@ -10,8 +10,8 @@
  */
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
 import { transactionService } from '../../proto/generated/highwater/v1/transaction.ts';
+import { anonymousTransactionPrefix } from '../../proto/model/coordination/transactional-id.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { anonymousTransactionPrefix } from '../../proto/model/transactional-id.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import type { ClientContext } from '../context/client-context.ts';
 import { CoordinatorClient } from '../context/coordinator-client.ts';

@@ -4,7 +4,7 @@ import {
   type AcknowledgedPartition,
   type Acknowledgement,
 } from '../../proto/generated/highwater/v1/delivery.ts';
-import type { AcknowledgeType } from '../../proto/model/delivery.ts';
+import type { AcknowledgeType } from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { failureToError } from '../../proto/model/failure.ts';
 import {

@@ -1,4 +1,4 @@
-import { reclaimGraceMs } from '../../proto/model/delivery.ts';
+import { reclaimGraceMs } from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { rethrowAtCaller } from '../errors.ts';

@@ -2,7 +2,7 @@
  * The records that a worker holds. They wait in a buffer until the application takes them, and their
  * locks are renewed until they are settled.
  */
-import { Queue } from '../../proto/model/queue.ts';
+import { Queue } from '../../proto/model/primitives/queue.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import { Acknowledger, notHeldError, type Verdict } from './acknowledger.ts';
 import { Acquisition, type AcquisitionHost } from './acquisition.ts';

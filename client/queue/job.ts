@@ -1,10 +1,10 @@
 /** Jobs: the records of a queue, as the application sees them. */
 
 import type { TransactionRef } from '../../proto/generated/highwater/v1/common.ts';
-import { maxReasonLength } from '../../proto/model/delivery.ts';
+import { maxReasonLength } from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { readTopicSettings } from '../../proto/model/topic-settings.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import { readTopicSettings } from '../../proto/model/settings/topic-settings.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { describeError, describeStack } from '../errors.ts';
 import type { ReadRecord } from '../records/read-record.ts';
 import {

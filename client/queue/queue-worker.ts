@@ -1,7 +1,7 @@
 /** The public API of a queue worker: handlers, iteration and shutdown. */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { abortError, listenForAbort } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { CloseDeadline, type CloseOptions } from '../closing.ts';

@@ -1,6 +1,6 @@
 /** Holds fetched batches until they are consumed. */
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { Queue } from '../../proto/model/queue.ts';
+import { Queue } from '../../proto/model/primitives/queue.ts';
 import { type BatchHeader, nextBatch } from '../../proto/records/batch-header.ts';
 import type { PartitionRange } from '../records/read-record.ts';
 import type { PartitionCursor } from './partition-cursor.ts';

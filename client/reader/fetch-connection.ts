@@ -12,7 +12,7 @@ import {
 } from '../../proto/generated/highwater/v1/fetch.ts';
 import type { HighwaterError } from '../../proto/model/errors.ts';
 import { type NodeId, partitionKey } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { RpcChannel, RpcStream } from '../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../proto/runtime/tick.ts';

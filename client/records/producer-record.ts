@@ -1,7 +1,7 @@
 /** Records as users pass them, and their validation. */
 
 import { isDate, isUint8Array } from 'node:util/types';
-import { deliverAtHeader, parseDueMs } from '../../proto/model/delivery.ts';
+import { deliverAtHeader, parseDueMs } from '../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { describeSizeLimit } from '../../proto/records/produce-check.ts';
 import {

@@ -1,7 +1,7 @@
 /** Lists schedules. Brokers do not know them, so this reads their state topics and their locks. */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { defaultStateTopic } from '../../proto/model/topic-settings.ts';
+import { defaultStateTopic } from '../../proto/model/settings/topic-settings.ts';
 import { forwardAbort, throwIfAborted } from '../../proto/runtime/abort.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import type { RequestOptions } from '../context/admin-calls.ts';

@@ -1,7 +1,7 @@
 /** The options of a schedule, and their validation. */
 
-import { defaultStateTopic } from '../../proto/model/topic-settings.ts';
-import type { Duration } from '../../proto/model/units.ts';
+import { defaultStateTopic } from '../../proto/model/settings/topic-settings.ts';
+import type { Duration } from '../../proto/model/settings/units.ts';
 import { copyValidRecord, type ProducerRecord } from '../records/producer-record.ts';
 import { encodeRecord, type RecordFor, type Topic } from '../typed/topic.ts';
 import {

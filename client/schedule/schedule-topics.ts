@@ -4,7 +4,7 @@ import {
   defaultStateTopic,
   holdsProgress,
   readTopicSettings,
-} from '../../proto/model/topic-settings.ts';
+} from '../../proto/model/settings/topic-settings.ts';
 import type { Admin } from '../admin/admin.ts';
 import { describeCause } from '../client-log.ts';
 import type { ClientContext } from '../context/client-context.ts';

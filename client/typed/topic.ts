@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { isUint8Array } from 'node:util/types';
 import { isTopicName, topicNameExpected } from '../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicConfig } from '../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../proto/model/settings/topic-config.ts';
 import type { RecordHeader } from '../../proto/records/record-cursor.ts';
 import type { RecordBytes } from '../../proto/records/record-writer.ts';
 import {

@@ -8,7 +8,7 @@ import type {
 } from '../../proto/generated/highwater/peer/v1/control.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import { estimateDecodedBytes } from '../../proto/rpc/decoded-size.ts';

@@ -3,7 +3,6 @@
  * election reports. Only the active controller accepts changes.
  */
 
-import { groupSubject } from '../../proto/console/event-subjects.ts';
 import type {
   AllocateProducerIdsRequest,
   AlterPartitionsRequest,
@@ -21,10 +20,11 @@ import { serveMethod } from '../../proto/link/calls.ts';
 import { controlMethods, type PeerMethod } from '../../proto/link/methods.ts';
 import type { LinkService } from '../../proto/link/requests.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
+import { groupSubject } from '../../proto/model/cluster/event-subjects.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
 import type { ClusterId, NodeId, StorageId } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { brokerEpoch } from '../../proto/model/offset.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import type { JournalEvent } from '../events/core/journal.ts';

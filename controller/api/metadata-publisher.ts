@@ -10,7 +10,6 @@ import {
   MetadataFrame,
   MetadataSubscribe,
 } from '../../proto/generated/highwater/peer/v1/metadata.ts';
-import { ChangeHistory } from '../../proto/metadata/change-history.ts';
 import { emptyHistory, type History } from '../../proto/metadata/history.ts';
 import type { MetadataImage } from '../../proto/metadata/image.ts';
 import { eachRecord, encodeRecords, type MetadataRecord } from '../../proto/metadata/records.ts';
@@ -18,7 +17,7 @@ import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { type Revision, revision } from '../../proto/model/offset.ts';
-import { type Steps } from '../../proto/model/steps.ts';
+import { type Steps } from '../../proto/model/primitives/steps.ts';
 import { type Clock } from '../../proto/runtime/clock.ts';
 import type {
   LinkEndpoint,
@@ -35,6 +34,7 @@ import type {
   MetadataStateMachine,
   MetadataWatcher,
 } from '../state/metadata-state-machine.ts';
+import { ChangeHistory } from './change-history.ts';
 
 const snapshotFrameBytes = 256 * 1024;
 /**

@@ -1,5 +1,5 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { Queue } from '../../proto/model/queue.ts';
+import { Queue } from '../../proto/model/primitives/queue.ts';
 import type { Clock } from '../../proto/runtime/clock.ts';
 import { TokenBucket } from '../../proto/runtime/token-bucket.ts';
 

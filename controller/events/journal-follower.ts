@@ -5,7 +5,7 @@
 import type { RecordedEvent } from '../../proto/generated/highwater/peer/v1/control.ts';
 import { PeerClient } from '../../proto/link/calls.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
-import type { EventKind } from '../../proto/model/events.ts';
+import type { EventKind } from '../../proto/model/cluster/events.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import type { Clock, Timer } from '../../proto/runtime/clock.ts';
 import type { LinkEndpoint, PeerAddress } from '../../proto/runtime/link.ts';

@@ -10,9 +10,9 @@ import {
   type RaftSnapshotHead,
   type RaftVoter,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
-import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
+import { copyUnpooled } from '../../proto/model/primitives/buffer-retention.ts';
 import type { EntryBody, LogEntry } from './core/log.ts';
 import type { AppendRequest, Envelope, MessageBody, SnapshotHead } from './core/messages.ts';
 import { nodeIdOf, storageIdOf, type Voter, type VoterId, voterId } from './core/voter.ts';

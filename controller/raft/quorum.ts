@@ -7,11 +7,12 @@
  * 2. The state machine sees only committed entries, in order and exactly once (rule B4.18).
  * 3. A failed effect stops the driver permanently. A flush is never retried (rule B5.2).
  */
-import { copyUnpooled } from '../../proto/model/buffer-retention.ts';
+
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
+import { copyUnpooled } from '../../proto/model/primitives/buffer-retention.ts';
 import { beginActivity } from '../../proto/runtime/activity.ts';
 import { type Clock, DeadlineTimer, type Timer } from '../../proto/runtime/clock.ts';
 import type { Logger } from '../../proto/runtime/logger.ts';

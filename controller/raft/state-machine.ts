@@ -4,7 +4,7 @@
  */
 import { invariant } from '../../proto/model/invariant.ts';
 import { type LogIndex, logIndex } from '../../proto/model/offset.ts';
-import { type Steps } from '../../proto/model/steps.ts';
+import { type Steps } from '../../proto/model/primitives/steps.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import type { Snapshot } from './core/effects.ts';
 import { entryBytes, type LogEntry } from './core/log.ts';

@@ -14,7 +14,7 @@ import {
   QuorumVoteRow,
 } from '../../proto/generated/highwater/peer/v1/raft.ts';
 import { type LogIndex, logIndex, term as makeTerm, type Term } from '../../proto/model/offset.ts';
-import { encodeStored } from '../../proto/model/stored.ts';
+import { encodeStored } from '../../proto/model/primitives/stored.ts';
 import { crc32c } from '../../proto/records/crc32c.ts';
 import {
   entryBodyFromWire,

@@ -15,10 +15,10 @@ import type { ReportForkRequest } from '../../proto/generated/highwater/peer/v1/
 import { PeerClient, type PeerClientOptions } from '../../proto/link/calls.ts';
 import { controlMethods } from '../../proto/link/methods.ts';
 import { type History, haveForked, spansSince, storedBy } from '../../proto/metadata/history.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import type { NodeId } from '../../proto/model/ids.ts';
 import { logIndex, revision } from '../../proto/model/offset.ts';
-import { encodeStored } from '../../proto/model/stored.ts';
+import { encodeStored } from '../../proto/model/primitives/stored.ts';
 import { DeadlineTimer } from '../../proto/runtime/clock.ts';
 import type { Envelope } from '../raft/core/messages.ts';
 import { latestConfiguration } from '../raft/core/step-context.ts';

@@ -28,8 +28,8 @@ import {
   record,
 } from '../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../proto/metadata/snapshot.ts';
+import { isRetiredLevel, retiredLevelError } from '../../proto/model/cluster/feature-levels.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { isRetiredLevel, retiredLevelError } from '../../proto/model/feature-levels.ts';
 import { producerId } from '../../proto/model/ids.ts';
 import {
   type LogIndex,

@@ -2,4 +2,4 @@
 export {
   storageNotes,
   storageProblems,
-} from '../model/storage-findings.ts';
+} from '../model/cluster/storage-findings.ts';

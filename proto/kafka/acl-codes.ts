@@ -1,6 +1,6 @@
 /** Kafka's numbers for the parts of an ACL. */
 
-import { type Acl, type AclOperation, parseAcl } from '../model/acls.ts';
+import { type Acl, type AclOperation, parseAcl } from '../model/access/acls.ts';
 import type { createAclsApi } from './messages/security.ts';
 import type { RequestOf } from './schema.ts';
 

@@ -1,6 +1,6 @@
 /** Reads and writes the primitive types of Kafka's protocol. All integers are big-endian. */
 import { HighwaterError } from '../model/errors.ts';
-import { nameLengthError, tooManyElements } from '../model/request-limits.ts';
+import { nameLengthError, tooManyElements } from '../model/limits/request-limits.ts';
 import { createView } from '../records/byte-view.ts';
 
 /**

@@ -6,9 +6,9 @@
  * the fields would see every message's shape, and V8 would fall back to a hash lookup for each field.
  */
 import { compileFunction } from 'node:vm';
-import { copyUnpooled, totalLength } from '../model/buffer-retention.ts';
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
+import { copyUnpooled, totalLength } from '../model/primitives/buffer-retention.ts';
 import { readInt64 } from '../records/int64.ts';
 import { type MessageReader, MessageWriter, malformed } from './bytes.ts';
 import {

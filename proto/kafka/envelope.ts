@@ -2,7 +2,7 @@
  * Encodes and decodes whole requests and responses. A frame is a 32-bit length, a header and a
  * message. Encoders return the frame with its length; decoders take what follows the length.
  */
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { MessageReader, MessageWriter } from './bytes.ts';
 import { type Codec, compileStruct } from './codec.ts';
 import { apiVersionsApi } from './messages/connection.ts';

@@ -1,5 +1,5 @@
 import { HighwaterError } from '../model/errors.ts';
-import { Queue } from '../model/queue.ts';
+import { Queue } from '../model/primitives/queue.ts';
 import { viewOf } from '../records/byte-view.ts';
 
 const lengthBytes = 4;

@@ -3,7 +3,7 @@
  * A call is one attempt. Choosing the node and retrying are up to the caller.
  */
 import { HighwaterError } from '../model/errors.ts';
-import { formatHostPort } from '../model/host-port.ts';
+import { formatHostPort } from '../model/network/host-port.ts';
 import type { LinkEndpoint, LinkStreamKind, PeerAddress } from '../runtime/link.ts';
 import type { PeerMethod } from './methods.ts';
 import { maxSmallMessageBytes } from './request-envelope.ts';

@@ -25,7 +25,7 @@
  * Only the dialling side opens streams. Stream IDs count up from 1 and are never reused on a link,
  * so a late frame for a closed stream can be distinguished from one for an unopened stream.
  */
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { type LinkStreamKind, linkStreamKinds } from '../runtime/link.ts';
 
 export const frameHeadBytes = 12;

@@ -14,9 +14,9 @@
  * therefore reopen a stream to an unreachable peer without a backoff of their own.
  */
 
-import { formatHostPort } from '../model/host-port.ts';
 import type { NodeId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
+import { formatHostPort } from '../model/network/host-port.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type {
   LinkAcceptor,

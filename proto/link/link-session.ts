@@ -7,7 +7,7 @@
  */
 
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import type {
   LinkAcceptor,

@@ -7,8 +7,8 @@
  * - `onClose` is called once, and no handler is called after it.
  */
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
-import { Queue } from '../model/queue.ts';
+import { limits } from '../model/limits/limits.ts';
+import { Queue } from '../model/primitives/queue.ts';
 import type {
   LinkCloseReason,
   LinkStream,

@@ -7,8 +7,9 @@
  * - The link fails if the total backlog exceeds the link buffer limit.
  * - Payload parts of 1 KiB or more are never copied. Adjacent smaller parts are coalesced.
  */
-import { totalLength } from '../model/buffer-retention.ts';
-import { limits } from '../model/limits.ts';
+
+import { limits } from '../model/limits/limits.ts';
+import { totalLength } from '../model/primitives/buffer-retention.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { oncePerTick, outputStages } from '../runtime/tick.ts';
 import { type CreditGrant, encodeCredit } from './frame.ts';

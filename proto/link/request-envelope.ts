@@ -11,7 +11,7 @@
  * |     12 |   ... | the message, or for an error its fields as JSON           |
  */
 import { type ErrorOutcome, HighwaterError, isErrorCode } from '../model/errors.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 
 export const envelopeKind = { call: 1, reply: 2, error: 3, notice: 4 } as const;
 export const envelopeBytes = 12;

@@ -8,7 +8,7 @@
  */
 import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation, invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import type {
   LinkCloseReason,

@@ -1,6 +1,6 @@
 /** Measures the round trip of each peer link, and keeps one estimate per peer. */
 import type { IncarnationId, NodeId } from '../model/ids.ts';
-import { maxRoundTripMs, RoundTripEstimate } from '../model/round-trip.ts';
+import { maxRoundTripMs, RoundTripEstimate } from '../model/network/round-trip.ts';
 import type { PeerIdentity, PeerRoundTrip, RoundTrips } from '../runtime/link.ts';
 import { encodeTimedHeartbeat, readTimedHeartbeat } from './frame.ts';
 

@@ -5,7 +5,7 @@
  * an ID that was never opened is a protocol violation.
  */
 import { HighwaterError } from '../model/errors.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
 import type {
   LinkAcceptor,

@@ -1,4 +1,4 @@
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 
 /**
  * The timeouts and intervals of a peer link. They are fixed, because a dial and a hello come before

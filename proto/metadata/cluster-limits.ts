@@ -1,6 +1,6 @@
 /** The use of the limits on the size of the cluster's metadata. */
-import type { LimitUsage } from '../model/limit-usage.ts';
-import { limits } from '../model/limits.ts';
+import type { LimitUsage } from '../model/limits/limit-usage.ts';
+import { limits } from '../model/limits/limits.ts';
 import type { MetadataImage } from './image.ts';
 
 export function replicaCount({ hosting }: MetadataImage): number {

@@ -5,7 +5,7 @@
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
 import type { LeaderEpoch } from '../model/offset.ts';
-import { effectiveMinIsr, effectiveSemiSyncReplicas } from '../model/topic-settings.ts';
+import { effectiveMinIsr, effectiveSemiSyncReplicas } from '../model/settings/topic-settings.ts';
 import type { HostedPartition, MetadataImage, TopicImage } from './image.ts';
 import { colocatedReplicas, countMachines } from './machines.ts';
 

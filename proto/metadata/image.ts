@@ -11,9 +11,8 @@ import type {
   RequestDone,
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
-import type { Acl } from '../model/acls.ts';
-import { allBrokers, lockEpochSetting } from '../model/broker-settings.ts';
-import type { StateCharge } from '../model/client-state.ts';
+import type { Acl } from '../model/access/acls.ts';
+import type { RouteOwner, User } from '../model/access/users.ts';
 import {
   type ClusterId,
   type NodeId,
@@ -23,13 +22,14 @@ import {
   type TopicId,
   type TopicIdPartition,
 } from '../model/ids.ts';
-import { limits } from '../model/limits.ts';
+import type { StateCharge } from '../model/limits/client-state.ts';
+import { limits } from '../model/limits/limits.ts';
+import type { Quota } from '../model/limits/quotas.ts';
 import { type BrokerEpoch, type Revision, revision } from '../model/offset.ts';
-import type { QueueSettings } from '../model/queue-settings.ts';
-import type { Quota } from '../model/quotas.ts';
-import { noDefaults } from '../model/topic-defaults.ts';
-import { readTopicSettings, type TopicSettings } from '../model/topic-settings.ts';
-import type { RouteOwner, User } from '../model/users.ts';
+import { allBrokers, lockEpochSetting } from '../model/settings/broker-settings.ts';
+import type { QueueSettings } from '../model/settings/queue-settings.ts';
+import { noDefaults } from '../model/settings/topic-defaults.ts';
+import { readTopicSettings, type TopicSettings } from '../model/settings/topic-settings.ts';
 import { emptyHistory, type History } from './history.ts';
 import { countMachines } from './machines.ts';
 import { PersistentMap } from './persistent-map.ts';

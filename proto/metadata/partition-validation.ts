@@ -6,7 +6,7 @@
  */
 import type { PartitionState } from '../generated/highwater/metadata/v1/records.ts';
 import type { NodeId } from '../model/ids.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { partitionMinIsr } from './eligibility.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 

@@ -14,8 +14,8 @@ export type {
   Voter,
 } from '../generated/highwater/metadata/v1/records.ts';
 
-import { totalLength } from '../model/buffer-retention.ts';
-import { encodeStored } from '../model/stored.ts';
+import { totalLength } from '../model/primitives/buffer-retention.ts';
+import { encodeStored } from '../model/primitives/stored.ts';
 
 /** The record format that this version writes and reads. */
 export const recordVersion = 1;

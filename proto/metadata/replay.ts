@@ -16,23 +16,23 @@ import type {
   RequestDone,
   TopicCreated,
 } from '../generated/highwater/metadata/v1/records.ts';
-import { aclKey, parseAcl, type UncheckedAcl, validatePrincipal } from '../model/acls.ts';
-import { allBrokers } from '../model/broker-settings.ts';
-import { copyUnpooled } from '../model/buffer-retention.ts';
-import { settingsCharge } from '../model/client-state.ts';
-import { featureLevels } from '../model/feature-levels.ts';
+import { aclKey, parseAcl, type UncheckedAcl, validatePrincipal } from '../model/access/acls.ts';
+import { type User, validateUser } from '../model/access/users.ts';
+import { featureLevels } from '../model/cluster/feature-levels.ts';
 import { isUuid, type NodeId, producerId, type TopicId } from '../model/ids.ts';
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
-import { validateListeners } from '../model/listeners.ts';
+import { settingsCharge } from '../model/limits/client-state.ts';
+import { limits } from '../model/limits/limits.ts';
+import { hasLimits, type Quota } from '../model/limits/quotas.ts';
+import { validateListeners } from '../model/network/listeners.ts';
 import { type BrokerEpoch, brokerEpoch, type Revision } from '../model/offset.ts';
-import { readQueueSettings } from '../model/queue-settings.ts';
-import { hasLimits, type Quota } from '../model/quotas.ts';
-import { isSameConfig } from '../model/setting.ts';
-import { runToEnd, type Steps } from '../model/steps.ts';
-import { inheritedDefaults } from '../model/topic-defaults.ts';
-import { readTopicSettings } from '../model/topic-settings.ts';
-import { type User, validateUser } from '../model/users.ts';
+import { copyUnpooled } from '../model/primitives/buffer-retention.ts';
+import { runToEnd, type Steps } from '../model/primitives/steps.ts';
+import { allBrokers } from '../model/settings/broker-settings.ts';
+import { readQueueSettings } from '../model/settings/queue-settings.ts';
+import { isSameConfig } from '../model/settings/setting.ts';
+import { inheritedDefaults } from '../model/settings/topic-defaults.ts';
+import { readTopicSettings } from '../model/settings/topic-settings.ts';
 import {
   dropTopic,
   getDraftTopic,

@@ -9,7 +9,7 @@ import {
   clusterResourceName,
   parseNamePattern,
   type ResourceType,
-} from '../model/acls.ts';
+} from '../model/access/acls.ts';
 import { isTopicName } from './topic-name.ts';
 
 type Grant = readonly [ResourceType, AclOperation];

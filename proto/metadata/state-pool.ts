@@ -9,16 +9,16 @@
  * and deleted (rule S67).
  */
 
-import { principalPrefix } from '../model/acls.ts';
-import { defaultStateHeapBytes, stateHeapSetting } from '../model/broker-settings.ts';
+import { principalPrefix } from '../model/access/acls.ts';
+import { HighwaterError } from '../model/errors.ts';
 import {
   anonymousName,
   type StateCharge,
   type StateKind,
   stateShares,
-} from '../model/client-state.ts';
-import { HighwaterError } from '../model/errors.ts';
-import type { LimitUsage } from '../model/limit-usage.ts';
+} from '../model/limits/client-state.ts';
+import type { LimitUsage } from '../model/limits/limit-usage.ts';
+import { defaultStateHeapBytes, stateHeapSetting } from '../model/settings/broker-settings.ts';
 import { clusterSetting, type MetadataImage } from './image.ts';
 
 export interface StatePoolOptions {

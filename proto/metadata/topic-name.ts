@@ -2,7 +2,7 @@
  * Topic name rules (F19). File paths use topic IDs, never names, so the restrictions only keep
  * names safe for tools, logs and metrics.
  */
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 
 const validName = /^[a-zA-Z0-9._-]+$/;
 const dot = 0x2e;

@@ -6,8 +6,8 @@
 import protobuf from 'protobufjs/minimal.js';
 import { HighwaterError } from '../model/errors.ts';
 import { InvariantViolation } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
-import { nameLengthError, tooManyElements } from '../model/request-limits.ts';
+import { limits } from '../model/limits/limits.ts';
+import { nameLengthError, tooManyElements } from '../model/limits/request-limits.ts';
 import type { RpcCodec } from '../runtime/rpc.ts';
 
 export const { Reader } = protobuf;

@@ -10,7 +10,7 @@
  */
 
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { type LeaderEpoch, type Offset, offset } from '../model/offset.ts';
 import { type BatchError, batchError } from './batch-error.ts';
 import {

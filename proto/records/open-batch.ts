@@ -3,7 +3,7 @@
  * varints, increasing offsets, the declared record count and no trailing bytes. Validating up front
  * means that a consumer gets either all of a batch's records or none.
  */
-import { deliverAtHeader, parseDueMs } from '../model/delivery.ts';
+import { deliverAtHeader, parseDueMs } from '../model/coordination/delivery.ts';
 import { type BatchError, batchError } from './batch-error.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { layout } from './batch-layout.ts';

@@ -5,8 +5,8 @@
  * Producers may set only the codec and the transactional attribute. The base offset and leader
  * epoch that they send are overwritten.
  */
-import { limits } from '../model/limits.ts';
-import type { TopicSettings } from '../model/topic-settings.ts';
+import { limits } from '../model/limits/limits.ts';
+import type { TopicSettings } from '../model/settings/topic-settings.ts';
 import { type BatchError, batchError } from './batch-error.ts';
 import { type BatchHeader, crcMatches, readBatchHeader } from './batch-header.ts';
 import { attributeBits, batchHeaderBytes, minRecordBytes } from './batch-layout.ts';

@@ -4,7 +4,7 @@
  */
 import { HighwaterError } from '../model/errors.ts';
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import type { Clock } from '../runtime/clock.ts';
 import { MemoryBudget } from '../runtime/memory-budget.ts';
 import type {

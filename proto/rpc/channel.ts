@@ -1,6 +1,6 @@
 /** The transport-independent part of a client: a channel, its unary calls and its streams. */
 import { asNotWritten, type ErrorOutcome, HighwaterError } from '../model/errors.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { listenForAbort } from '../runtime/abort.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import type {

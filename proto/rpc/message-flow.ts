@@ -1,8 +1,8 @@
 /** Message flow and backpressure for one side of a stream, shared by clients and servers. */
 
-import { totalLength } from '../model/buffer-retention.ts';
 import { type ErrorOutcome, HighwaterError } from '../model/errors.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
+import { totalLength } from '../model/primitives/buffer-retention.ts';
 import type { RpcBytes, RpcCodec } from '../runtime/rpc.ts';
 import type { CallTransport } from './transport.ts';
 

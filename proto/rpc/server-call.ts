@@ -1,7 +1,7 @@
 /** The server side of unary calls and streams, from the request headers to the final status. */
 import { asMaybeWritten, HighwaterError } from '../model/errors.ts';
 import { invariant } from '../model/invariant.ts';
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { beginActivity } from '../runtime/activity.ts';
 import type { Clock, Timer } from '../runtime/clock.ts';
 import type { BudgetAccount } from '../runtime/memory-budget.ts';

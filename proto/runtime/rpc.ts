@@ -1,5 +1,5 @@
 import type { HighwaterError } from '../model/errors.ts';
-import type { LimitUsage } from '../model/limit-usage.ts';
+import type { LimitUsage } from '../model/limits/limit-usage.ts';
 import type { Lane } from './scheduler.ts';
 import type { SocketProtocol } from './socket.ts';
 

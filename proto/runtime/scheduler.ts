@@ -12,7 +12,7 @@
  *
  * Invariant: while work is ready in the queue, only that work can start a tick's budget.
  */
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { bindActivity } from './activity.ts';
 import type { Clock } from './clock.ts';
 import { FairQueue } from './fair-queue.ts';

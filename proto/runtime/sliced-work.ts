@@ -4,7 +4,7 @@
  * Work starts synchronously if the lane has time, so a small job usually finishes before its caller
  * continues. Anything may change across a `yield`.
  */
-import type { Steps } from '../model/steps.ts';
+import type { Steps } from '../model/primitives/steps.ts';
 import { beginActivity, bindActivity } from './activity.ts';
 import type { Lane } from './scheduler.ts';
 

@@ -10,7 +10,7 @@
  * Invariant: each connection's work runs in order, and its usage stays within one tick's budget of
  * the baseline, so no connection starves.
  */
-import { limits } from '../model/limits.ts';
+import { limits } from '../model/limits/limits.ts';
 import { type Contender, FairQueue } from './fair-queue.ts';
 
 /** The principal that is charged for the event-loop time of a request. */

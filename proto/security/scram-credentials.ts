@@ -7,7 +7,7 @@ import {
   scramIterations,
   scramMechanisms,
   type UserCredential,
-} from '../model/users.ts';
+} from '../model/access/users.ts';
 
 interface ScramParameters {
   readonly mechanism: ScramMechanism;

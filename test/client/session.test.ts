@@ -1,7 +1,7 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { Session } from '../../client/session.ts';
 import { partitionNumber, topicId } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { leaderEpoch, offset } from '../../proto/model/offset.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 

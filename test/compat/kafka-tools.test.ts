@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import kafkajs from 'kafkajs';
 import { afterAll, beforeAll, beforeEach, expect, it } from 'vitest';
 import { type Client, connect } from '../../client/index.ts';
-import { leaderRateSetting } from '../../proto/model/broker-settings.ts';
+import { leaderRateSetting } from '../../proto/model/settings/broker-settings.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { startKafka } from './apache-kafka.ts';

@@ -7,8 +7,8 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import { type Client, connect } from '../../client/index.ts';
 import { until } from '../../tools/testing/cluster-view.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
+import { objectStoreConformance } from '../broker/tiering/object-store/object-store.conformance.ts';
 import { scratch } from '../proto/runtime/node/scratch.ts';
-import { objectStoreConformance } from '../proto/runtime/object-store.conformance.ts';
 import { runHighwater } from '../support/backup-commands.ts';
 import { Seaweed, s3Credentials, seaweedMissing } from '../support/seaweed.ts';
 

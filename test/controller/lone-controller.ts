@@ -2,7 +2,7 @@
 import type { MetadataLog } from '../../controller/state/decision-queue.ts';
 import { MetadataStateMachine } from '../../controller/state/metadata-state-machine.ts';
 import { encodeRecords, record } from '../../proto/metadata/records.ts';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { logIndex, term } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { VirtualTime } from '../../tools/testing/virtual/virtual-time.ts';

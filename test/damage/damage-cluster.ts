@@ -4,10 +4,10 @@
  */
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
+import { createNodeConfig } from '../../broker/config/node-settings.ts';
 import { type RunningNode, startNode } from '../../broker/main/node.ts';
 import { createNodeRuntime } from '../../broker/main/node-runtime.ts';
 import { type Client, connect } from '../../client/index.ts';
-import { createNodeConfig } from '../../proto/model/node-settings.ts';
 import { until } from '../../tools/testing/cluster-view.ts';
 import { freePorts } from '../../tools/testing/free-ports.ts';
 import { ProcessNode } from '../../tools/testing/process-node.ts';

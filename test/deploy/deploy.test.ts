@@ -1,10 +1,10 @@
 /** Checks the files in deploy/ against the metrics, settings and package layout. */
 import { describe, expect, it } from 'vitest';
+import { nodeSettings } from '../../broker/config/node-settings.ts';
 import { nodeMetrics } from '../../broker/metrics/node-metrics.ts';
 import { createNodeView } from '../../broker/metrics/node-view.ts';
 import { emptyImage } from '../../proto/metadata/image.ts';
 import { nodeId } from '../../proto/model/ids.ts';
-import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { readProjectFile } from '../support/repository.ts';
 

@@ -10,7 +10,7 @@ import {
   queuesTopic,
   transactionsTopic,
 } from '../../proto/metadata/topic-name.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { formatFigure } from '../../tools/shared/report/figures.ts';
 import { until } from '../../tools/testing/cluster-view.ts';
 import { evidenceDirectory, summarizeViolations } from '../support/evidence.ts';

@@ -15,7 +15,7 @@ import * as bucket from '../../broker/tiering/bucket-format.ts';
 import { appendObject, appendPage, emptyManifest } from '../../broker/tiering/core/manifest.ts';
 import { Journal } from '../../controller/events/core/journal.ts';
 import { type PartitionNumber, topicId } from '../../proto/model/ids.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { type LeaderEpoch, type Offset, offset, revision } from '../../proto/model/offset.ts';
 import { BatchBuilder } from '../../proto/records/batch-builder.ts';
 import { stampBatch } from '../../proto/records/batch-header.ts';

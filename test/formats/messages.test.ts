@@ -26,8 +26,8 @@ import * as queue from '../../proto/generated/highwater/queue/v1/records.ts';
 import * as tiering from '../../proto/generated/highwater/tiering/v1/bucket.ts';
 import * as transaction from '../../proto/generated/highwater/transaction/v1/records.ts';
 import { eachRecord, encodeChange, encodeRecords } from '../../proto/metadata/records.ts';
-import { validateName } from '../../proto/model/acls.ts';
-import { encodeStored, type StoredCodec } from '../../proto/model/stored.ts';
+import { validateName } from '../../proto/model/access/acls.ts';
+import { encodeStored, type StoredCodec } from '../../proto/model/primitives/stored.ts';
 import { anyMessage, anyText, few, forAll, type Overrides, schema } from './arbitraries.ts';
 
 const modules = { backup, group, lock, metadata, peer, queue, tiering, transaction };

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import type { SavedCall } from './capture-grpc.ts';
 import type { NodeExpectation } from './capture-node.ts';

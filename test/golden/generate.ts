@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { readTree } from '../support/read-tree.ts';
 import {
   digestOfLevel,
@@ -37,7 +37,9 @@ const base64 = (chunks: readonly Buffer[]): string => Buffer.concat(chunks).toSt
 
 const level = featureLevels.maxFeatureLevel;
 if (frozenLevels.has(level))
-  throw new Error(`feature level ${level} is frozen; add a level in proto/model/feature-levels.ts`);
+  throw new Error(
+    `feature level ${level} is frozen; add a level in proto/model/cluster/feature-levels.ts`,
+  );
 
 await saveCapture('schema', schemaLines());
 await saveCapture('node', await captureDirectory(writeNode));

@@ -3,7 +3,7 @@
 import { expect } from 'vitest';
 import { type Client, connect, type Job } from '../../client/index.ts';
 import { stageAck } from '../../client/queue/job.ts';
-import { deadLetterHeaderPrefix } from '../../proto/model/delivery.ts';
+import { deadLetterHeaderPrefix } from '../../proto/model/coordination/delivery.ts';
 import { invariant } from '../../proto/model/invariant.ts';
 import { createNode } from './capture-node.ts';
 

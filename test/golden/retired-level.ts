@@ -3,7 +3,7 @@ import { openMetaStore } from '../../broker/main/meta-store.ts';
 import { openQuorumStore } from '../../controller/raft/store.ts';
 import { storedFeatureLevel } from '../../controller/state/quorum-recovery.ts';
 import { encodeChange, record } from '../../proto/metadata/records.ts';
-import { featureLevels, isRetiredLevel } from '../../proto/model/feature-levels.ts';
+import { featureLevels, isRetiredLevel } from '../../proto/model/cluster/feature-levels.ts';
 import { logIndex } from '../../proto/model/offset.ts';
 import type { KeyValueOpener } from '../../proto/runtime/key-value.ts';
 

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { fetchService } from '../../proto/generated/highwater/v1/fetch.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { offset } from '../../proto/model/offset.ts';
 import { coldLeader, read, serveFetch, topicIdAt } from '../broker/api/fetch/fetch-fixture.ts';
 

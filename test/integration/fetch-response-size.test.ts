@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { fetchService, ListOffsetsResponse } from '../../proto/generated/highwater/v1/fetch.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { elsewhere, encodedSize, serveFetch } from '../broker/api/fetch/fetch-fixture.ts';
 
 it('a Fetch response stays within 4 MiB when the maximum number of partitions all return errors', async () => {

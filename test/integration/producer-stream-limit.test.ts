@@ -1,7 +1,7 @@
 /** Each producer keeps a stream open per leader, and some proxies allow only 100 per connection. */
 import { expect, it } from 'vitest';
 import { connect } from '../../client/index.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { proxiedNode } from './proxied-node.ts';
 
 it('a client runs more producers than the HTTP/2 stream limit without losing a connection', async () => {

@@ -9,7 +9,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunningNode } from '../../broker/main/node.ts';
 import { produceService } from '../../proto/generated/highwater/v1/produce.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { healthCheck, healthWatch } from '../../proto/rpc/grpc/health.ts';
 import { startSingleNode } from '../broker/main/single-node.ts';
 import { endOf, frame, RawClient } from '../proto/rpc/grpc/raw-client.ts';

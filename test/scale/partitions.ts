@@ -1,6 +1,6 @@
 /** Far more written partitions than a node has file descriptors. */
 import { deepStrictEqual, strictEqual } from 'node:assert';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { until } from '../../tools/testing/cluster-view.ts';
 import { patienceMs, type ScaleCase } from './scale-case.ts';
 

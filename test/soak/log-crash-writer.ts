@@ -3,6 +3,7 @@
  * prints each stored offset. Arguments: `<directory> <mode> <seed>`.
  */
 import { DataDirectory } from '../../broker/storage/data-directory.ts';
+import { nodeFileSystem } from '../../broker/storage/disk/node-file-system.ts';
 import type { PartitionLog } from '../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../broker/storage/log-config.ts';
 import { LogDirectory } from '../../broker/storage/log-directory.ts';
@@ -13,7 +14,6 @@ import { offset } from '../../proto/model/offset.ts';
 import { silentLogger } from '../../proto/runtime/logger.ts';
 import { lmdbKeyValueOpener } from '../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
-import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { nodeRandom } from '../../proto/runtime/node/node-random.ts';
 import { SeededRandom } from '../../tools/testing/virtual/seeded-random.ts';
 import { batch } from '../broker/storage/batches.ts';

@@ -1,9 +1,9 @@
 /** Compares what client state is charged with the heap that it takes on a real node. */
 import { expect, it, onTestFinished } from 'vitest';
 import { connect } from '../../client/index.ts';
-import { stateShares } from '../../proto/model/client-state.ts';
 import { invariant } from '../../proto/model/invariant.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { stateShares } from '../../proto/model/limits/client-state.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { GrpcConnector } from '../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';

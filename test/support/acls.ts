@@ -5,7 +5,7 @@ import {
   clusterResourceName,
   parseNamePattern,
   type ResourceType,
-} from '../../proto/model/acls.ts';
+} from '../../proto/model/access/acls.ts';
 
 interface Question {
   readonly name: string;

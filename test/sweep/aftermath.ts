@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import type { Client } from '../../client/index.ts';
 import { isReservedTopicName } from '../../proto/metadata/topic-name.ts';
-import { topicState } from '../../proto/model/topic-state.ts';
+import { topicState } from '../../proto/model/settings/topic-state.ts';
 import { runHighwater } from '../support/backup-commands.ts';
 import type { ProcessCluster } from '../support/process-cluster.ts';
 import { password } from './caller.ts';

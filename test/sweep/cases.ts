@@ -1,6 +1,6 @@
 /** The largest and the boundary values of an operation, derived from the shape of its request. */
-import { limits } from '../../proto/model/limits.ts';
-import type { SettingDefinition } from '../../proto/model/setting.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
+import type { SettingDefinition } from '../../proto/model/settings/setting.ts';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../proto/records/batch-builder.ts';
 import { gzipCodec } from '../../proto/records/compression/gzip.ts';
 import { type FieldAt, fieldsOf, type Operation } from './operations.ts';

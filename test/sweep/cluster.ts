@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Client, connect, type TopicConfig } from '../../client/index.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import type { ProcessNode } from '../../tools/testing/process-node.ts';
 import { basicLogin, Caller, password } from './caller.ts';

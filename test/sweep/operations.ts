@@ -2,7 +2,7 @@
 import protobuf from 'protobufjs';
 import { encodeRequest, maxRequestElements } from '../../proto/kafka/envelope.ts';
 import type { FieldSpec, Fields, KafkaApi } from '../../proto/kafka/schema.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { asBuffer } from '../../proto/protobuf/codec-runtime.ts';
 import { parseAnnotations } from '../../tools/build/codegen/type-mapping.ts';
 import { loadSchema } from '../fuzz/targets/sample-messages.ts';

@@ -1,5 +1,5 @@
 /** Builds a request from the values of a valid state, with at most one thing changed. */
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import type { Message, Operation, Shape } from './operations.ts';
 
 /**

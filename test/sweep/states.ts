@@ -7,11 +7,11 @@ import {
   encodeAssignment,
   encodeSubscription,
 } from '../../broker/coordinator/group/core/consumer-protocol.ts';
-import { brokerSettings, leaderRateSetting } from '../../proto/model/broker-settings.ts';
-import { groupSettings } from '../../proto/model/group-settings.ts';
-import { queueSettings } from '../../proto/model/queue-settings.ts';
-import { topicSettings } from '../../proto/model/topic-settings.ts';
-import { guardLockFor } from '../../proto/model/topic-state.ts';
+import { brokerSettings, leaderRateSetting } from '../../proto/model/settings/broker-settings.ts';
+import { groupSettings } from '../../proto/model/settings/group-settings.ts';
+import { queueSettings } from '../../proto/model/settings/queue-settings.ts';
+import { topicSettings } from '../../proto/model/settings/topic-settings.ts';
+import { guardLockFor } from '../../proto/model/settings/topic-state.ts';
 import { plainLogin } from './caller.ts';
 import { batch, batchCases, type Case, setting, settingCases } from './cases.ts';
 import type { Values } from './requests.ts';

@@ -4,7 +4,7 @@ import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'vitest';
-import { featureLevels } from '../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../proto/model/cluster/feature-levels.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
 import { recoveryTimeoutMs } from '../chaos/faults/fault.ts';
 import { operator } from '../chaos/logins.ts';

@@ -2,8 +2,8 @@
 import { open, rm, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem, type } from 'node:os';
 import { join } from 'node:path';
+import { enableFastChecksums } from '../../broker/main/fast-checksums.ts';
 import { crc32cProvider } from '../../proto/records/crc32c.ts';
-import { enableFastChecksums } from '../../proto/runtime/node/fast-checksums.ts';
 import { median } from '../shared/report/figures.ts';
 
 export interface MachineFacts extends Partial<DiskFacts> {

@@ -1,6 +1,6 @@
 /** The JSON schema of the Helm chart's values. It is generated so that it covers every node setting. */
-import { nodeSettings } from '../../proto/model/node-settings.ts';
-import type { SettingType } from '../../proto/model/setting.ts';
+import { nodeSettings } from '../../broker/config/node-settings.ts';
+import type { SettingType } from '../../proto/model/settings/setting.ts';
 
 /** The chart derives these from its other values, so `settings` must not override them. */
 const managedSettings =

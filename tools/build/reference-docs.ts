@@ -3,23 +3,26 @@
  * `npm run docs` writes them, and a test fails if the committed pages are stale.
  */
 
+import { nodeSettings } from '../../broker/config/node-settings.ts';
 import { advertisedRoutes } from '../../broker/listeners/kafka/routes.ts';
 import { nodeMetrics } from '../../broker/metrics/node-metrics.ts';
 import { createNodeView } from '../../broker/metrics/node-view.ts';
+import { errorTable } from '../../proto/model/errors.ts';
+import { nodeId } from '../../proto/model/ids.ts';
 import {
   brokerSettings,
   deadLetterSettings,
   lockSettings,
   stateSettings,
-} from '../../proto/model/broker-settings.ts';
-import { errorTable } from '../../proto/model/errors.ts';
-import { groupSettings } from '../../proto/model/group-settings.ts';
-import { nodeId } from '../../proto/model/ids.ts';
-import { nodeSettings } from '../../proto/model/node-settings.ts';
-import { queueSettings } from '../../proto/model/queue-settings.ts';
-import { describeSettingType, type SettingDefinition } from '../../proto/model/setting.ts';
-import { brokerSettingName, topicDefaultSettings } from '../../proto/model/topic-defaults.ts';
-import { kafkaTopicSettings } from '../../proto/model/topic-settings.ts';
+} from '../../proto/model/settings/broker-settings.ts';
+import { groupSettings } from '../../proto/model/settings/group-settings.ts';
+import { queueSettings } from '../../proto/model/settings/queue-settings.ts';
+import { describeSettingType, type SettingDefinition } from '../../proto/model/settings/setting.ts';
+import {
+  brokerSettingName,
+  topicDefaultSettings,
+} from '../../proto/model/settings/topic-defaults.ts';
+import { kafkaTopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { nodeClock } from '../../proto/runtime/node/node-clock.ts';
 import { chartSchemaDocument } from './chart-schema.ts';
 

@@ -1,6 +1,6 @@
 /** `npm run docs`: writes the generated reference pages. */
 import { writeFileSync } from 'node:fs';
-import { topicSettings } from '../../proto/model/topic-settings.ts';
+import { topicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { generatedDocuments } from './reference-docs.ts';
 

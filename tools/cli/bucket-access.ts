@@ -4,17 +4,17 @@ import type { ArchivedLog } from '../../broker/backup/archived-log.ts';
 import { BackupBucket } from '../../broker/backup/backup-bucket.ts';
 import { checkBucketFormat } from '../../broker/backup/bucket-check.ts';
 import type { PointChoice, RestoreSource } from '../../broker/backup/restore-source.ts';
-import { openObjectStore } from '../../broker/tiering/object-store/open.ts';
-import type { ClusterInfo } from '../../client/admin/cluster-admin.ts';
-import type { Client } from '../../client/client.ts';
-import type { RecordKind } from '../../proto/metadata/records.ts';
-import { parseStorageUrl } from '../../proto/model/storage-url.ts';
-import { throwIfAborted } from '../../proto/runtime/abort.ts';
+import { parseStorageUrl } from '../../broker/config/storage-url.ts';
 import {
   type ObjectStore,
   ObjectStoreError,
   toRemoteError,
-} from '../../proto/runtime/object-store.ts';
+} from '../../broker/tiering/object-store/object-store.ts';
+import { openObjectStore } from '../../broker/tiering/object-store/open.ts';
+import type { ClusterInfo } from '../../client/admin/cluster-admin.ts';
+import type { Client } from '../../client/client.ts';
+import type { RecordKind } from '../../proto/metadata/records.ts';
+import { throwIfAborted } from '../../proto/runtime/abort.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { parsePosition } from '../shared/command-line/arguments.ts';
 import {

@@ -13,17 +13,17 @@ import { resolveStartInRange } from '../../client/reader/offset-resolver.ts';
 import { adminService } from '../../proto/generated/highwater/v1/admin.ts';
 import { queueService } from '../../proto/generated/highwater/v1/queue.ts';
 import type { MetadataRecord, RecordValue } from '../../proto/metadata/records.ts';
-import { lockEpochSetting, stateHeapSetting } from '../../proto/model/broker-settings.ts';
-import { isOverStateQuota } from '../../proto/model/client-state.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import type { ClusterId, TopicId } from '../../proto/model/ids.ts';
+import { isOverStateQuota } from '../../proto/model/limits/client-state.ts';
 import type { Revision } from '../../proto/model/offset.ts';
+import { lockEpochSetting, stateHeapSetting } from '../../proto/model/settings/broker-settings.ts';
 import {
   brokerSettingName,
   preserveSettings,
   topicDefaultSettings,
-} from '../../proto/model/topic-defaults.ts';
-import { topicState } from '../../proto/model/topic-state.ts';
+} from '../../proto/model/settings/topic-defaults.ts';
+import { topicState } from '../../proto/model/settings/topic-state.ts';
 import type { UnaryMethod } from '../../proto/runtime/rpc.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 

@@ -6,13 +6,13 @@
  * - Within a stream, a topic's `handle` is stable and never reused.
  * - A row replaces the previous row for the same topic, partition or replica.
  */
-import type { Acl } from '../../proto/model/acls.ts';
+import type { Acl } from '../../proto/model/access/acls.ts';
+import type { StorageFindings } from '../../proto/model/cluster/storage-findings.ts';
 import type { TopicPartition } from '../../proto/model/ids.ts';
-import type { LimitFindings } from '../../proto/model/limit-usage.ts';
-import type { QueueSettings } from '../../proto/model/queue-settings.ts';
-import type { Quota } from '../../proto/model/quotas.ts';
-import type { SettingDescription } from '../../proto/model/setting.ts';
-import type { StorageFindings } from '../../proto/model/storage-findings.ts';
+import type { LimitFindings } from '../../proto/model/limits/limit-usage.ts';
+import type { Quota } from '../../proto/model/limits/quotas.ts';
+import type { QueueSettings } from '../../proto/model/settings/queue-settings.ts';
+import type { SettingDescription } from '../../proto/model/settings/setting.ts';
 
 /** The first message of each stream. */
 export interface HelloMessage {

@@ -1,9 +1,9 @@
 /** `highwater dev`: runs a local cluster with a web console that can inject faults. */
 import { join, resolve } from 'node:path';
+import { nodeSettings } from '../../broker/config/node-settings.ts';
+import { nodeFileSystem } from '../../broker/storage/disk/node-file-system.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { nodeSettings } from '../../proto/model/node-settings.ts';
 import { whenAborted } from '../../proto/runtime/abort.ts';
-import { nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { parseBoundedInteger } from '../shared/command-line/arguments.ts';
 import {
   type Command,

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import { type Client, connect, type Producer } from '../../client/index.ts';
 import type { Acks } from '../../proto/model/acks.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import type { TopicConfig } from '../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../proto/model/settings/topic-config.ts';
 import { Semaphore } from '../../proto/runtime/concurrency.ts';
 import {
   demoTimes,

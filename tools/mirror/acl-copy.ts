@@ -1,7 +1,7 @@
 /** Applies the source's ACLs to this cluster: before a running mirror's records, and in a promotion. */
 
 import { createHash } from 'node:crypto';
-import { type Acl, aclKey } from '../../proto/model/acls.ts';
+import { type Acl, aclKey } from '../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import type { Clusters } from './clusters.ts';

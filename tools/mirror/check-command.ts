@@ -1,8 +1,8 @@
 /** `highwater mirror check`. */
 
-import { validateName } from '../../proto/model/acls.ts';
+import { validateName } from '../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { limits } from '../../proto/model/limits.ts';
+import { limits } from '../../proto/model/limits/limits.ts';
 import { type Command, type CommandContext, exitCodes } from '../shared/command-line/command.ts';
 import { plural } from '../shared/command-line/output.ts';
 import {

@@ -2,8 +2,8 @@
 
 import type { Client } from '../../client/client.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { formatSettingError, listItems } from '../../proto/model/setting.ts';
-import { topicSettings, validateTopicSetting } from '../../proto/model/topic-settings.ts';
+import { formatSettingError, listItems } from '../../proto/model/settings/setting.ts';
+import { topicSettings, validateTopicSetting } from '../../proto/model/settings/topic-settings.ts';
 import { loadCompression } from '../../proto/records/compression/codecs.ts';
 import { compressionNames } from '../../proto/records/compression-id.ts';
 import { throwIfAborted } from '../../proto/runtime/abort.ts';

@@ -15,7 +15,7 @@ import {
 import { describeAclsApi } from '../../proto/kafka/messages/security.ts';
 import { shareGroupDescribeApi } from '../../proto/kafka/messages/share-groups.ts';
 import { isReservedTopicName, kafkaOffsetsTopic } from '../../proto/metadata/topic-name.ts';
-import { type Acl, validateName, validatePrincipal } from '../../proto/model/acls.ts';
+import { type Acl, validateName, validatePrincipal } from '../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { checkKafkaResult, toKafkaError } from '../shared/kafka-client/errors.ts';

@@ -1,7 +1,7 @@
 /** One partition on both clusters, under their current leaders: its bounds, and whether the two agree. */
 
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { readTopicSettings } from '../../proto/model/topic-settings.ts';
+import { readTopicSettings } from '../../proto/model/settings/topic-settings.ts';
 import { openBatch } from '../../proto/records/open-batch.ts';
 import { selectCommitted } from './core/committed-batches.ts';
 import { type ComparedRecord, Comparison, describeDifference } from './core/comparison.ts';

@@ -6,7 +6,7 @@
 import { HighwaterError } from '../../proto/model/errors.ts';
 import { partitionNumber } from '../../proto/model/ids.ts';
 import { offset } from '../../proto/model/offset.ts';
-import { guardLockFor, type MirrorPhase } from '../../proto/model/topic-state.ts';
+import { guardLockFor, type MirrorPhase } from '../../proto/model/settings/topic-state.ts';
 import { forEachConcurrent } from '../../proto/runtime/concurrency.ts';
 import { sleep } from '../../proto/runtime/sleep.ts';
 import { adoptAcls, copyAcls } from './acl-copy.ts';

@@ -4,8 +4,8 @@
  */
 
 import { judgeDistance } from '../../broker/cluster/distance-check.ts';
+import { createNodeConfig } from '../../broker/config/node-settings.ts';
 import { nodeId } from '../../proto/model/ids.ts';
-import { createNodeConfig } from '../../proto/model/node-settings.ts';
 import type { Network } from './network.ts';
 
 /** Judges the longest link between two nodes. */

@@ -7,8 +7,8 @@ import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { checkDataFormat } from '../../broker/main/data-format.ts';
+import { makeDirectories, nodeFileSystem } from '../../broker/storage/disk/node-file-system.ts';
 import { HighwaterError } from '../../proto/model/errors.ts';
-import { makeDirectories, nodeFileSystem } from '../../proto/runtime/node/node-file-system.ts';
 import { UsageError } from '../shared/command-line/command.ts';
 import { freePorts } from './free-ports.ts';
 

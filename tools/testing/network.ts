@@ -10,7 +10,7 @@ import {
   type Duration,
   parseQuantity,
   units,
-} from '../../proto/model/units.ts';
+} from '../../proto/model/settings/units.ts';
 
 /** A node's ID, `'nodes'` for every node, `'client'` for all clients, or a list of these. */
 export type LinkEnd = number | 'nodes' | 'client' | readonly LinkEnd[];

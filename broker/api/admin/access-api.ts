@@ -1,10 +1,10 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PersistentMap } from '../../../proto/metadata/persistent-map.ts';
 import { stateHeapBytes } from '../../../proto/metadata/state-pool.ts';
-import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/acls.ts';
-import type { StateUsage } from '../../../proto/model/client-state.ts';
-import type { Quota, RequestUsage } from '../../../proto/model/quotas.ts';
-import type { UserInfo } from '../../../proto/model/users.ts';
+import { type Acl, type AclFilter, matchesFilter } from '../../../proto/model/access/acls.ts';
+import type { UserInfo } from '../../../proto/model/access/users.ts';
+import type { StateUsage } from '../../../proto/model/limits/client-state.ts';
+import type { Quota, RequestUsage } from '../../../proto/model/limits/quotas.ts';
 import type { AccessControl } from '../../security/access-control.ts';
 import type { Operation } from '../../security/authorizer.ts';
 import type { Admission } from '../admission.ts';

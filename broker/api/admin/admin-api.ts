@@ -5,14 +5,14 @@ import {
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
-import { allBrokers, clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import type { SettingDescription } from '../../../proto/model/setting.ts';
-import type { TopicConfigSources } from '../../../proto/model/topic-defaults.ts';
-import { readTopicSetting } from '../../../proto/model/topic-settings.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+import { allBrokers, clusterSettings } from '../../../proto/model/settings/broker-settings.ts';
+import type { SettingDescription } from '../../../proto/model/settings/setting.ts';
+import type { TopicConfigSources } from '../../../proto/model/settings/topic-defaults.ts';
+import { readTopicSetting } from '../../../proto/model/settings/topic-settings.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';

@@ -7,7 +7,7 @@ import type {
   CreateRecoveryPointResponse,
   DescribeBackupResponse,
   HoldRecoveryPointRequest,
-} from '../../../proto/model/backup-status.ts';
+} from '../../../proto/model/cluster/backup-status.ts';
 import type { TopicId } from '../../../proto/model/ids.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { type MetadataSource, requireLoaded } from '../../cluster/metadata-source.ts';

@@ -2,7 +2,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { failureToError } from '../../../proto/model/failure.ts';
 import type { NodeId, PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 import { type WaitOptions, waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { type HostedPartitions, highWatermarkUnknown, noTopicId } from '../hosted-partitions.ts';
 import { refuseIfClosed, refuseOtherGuard } from '../produce/closed-topics.ts';

@@ -1,6 +1,5 @@
 /** Describes the cluster and its topics for operators, from this broker's metadata and replicas. */
 
-import { viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   isColocated,
   isUnderReplicated,
@@ -21,23 +20,24 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { rackSpread } from '../../../proto/metadata/racks.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
-import type { BackupStatus } from '../../../proto/model/backup-status.ts';
-import { type CoordinatorFailure } from '../../../proto/model/coordinator-failure.ts';
+import type { BackupStatus } from '../../../proto/model/cluster/backup-status.ts';
+import { type CoordinatorFailure } from '../../../proto/model/cluster/coordinator-failure.ts';
+import type { StorageFindings } from '../../../proto/model/cluster/storage-findings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { failureToError } from '../../../proto/model/failure.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
 import type { Revision, Term } from '../../../proto/model/offset.ts';
-import type { SettingDescription } from '../../../proto/model/setting.ts';
-import type { StorageFindings } from '../../../proto/model/storage-findings.ts';
+import type { SettingDescription } from '../../../proto/model/settings/setting.ts';
 import {
   describeTopicSettings,
   noDefaults,
   type TopicConfigSources,
   topicDefaultSettings,
-} from '../../../proto/model/topic-defaults.ts';
-import { kafkaTopicSettings } from '../../../proto/model/topic-settings.ts';
+} from '../../../proto/model/settings/topic-defaults.ts';
+import { kafkaTopicSettings } from '../../../proto/model/settings/topic-settings.ts';
+import { viaListener } from '../../cluster/broker-addresses.ts';
 import type { MetadataSource, PartitionImage } from '../../cluster/metadata-source.ts';
 import type { HoldingQueue } from '../../queue/queue-holds.ts';
 import {

@@ -1,11 +1,11 @@
 /** Appends batches at their original offsets, to a topic that is being restored or mirrored. */
 
-import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
+import { maxRestoredBatches } from '../../../proto/model/cluster/restore.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber, TopicId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
-import { maxRestoredBatches } from '../../../proto/model/restore.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+import { copyUnpooled } from '../../../proto/model/primitives/buffer-retention.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import type { ProduceResult } from '../../replication/core/effects.ts';

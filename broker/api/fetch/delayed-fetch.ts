@@ -6,8 +6,8 @@
  * wait for remote storage, whose downloads are cached for the next fetch.
  */
 
-import { copyTogether, retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import { copyTogether, retainedBytes } from '../../../proto/model/primitives/buffer-retention.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';

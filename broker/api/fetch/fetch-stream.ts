@@ -4,10 +4,13 @@
  */
 
 import type { StateAccount } from '../../../proto/metadata/state-pool.ts';
-import { retainedBytes, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionRef } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import {
+  retainedBytes,
+  retainedOverhead,
+} from '../../../proto/model/primitives/buffer-retention.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { Lane } from '../../../proto/runtime/scheduler.ts';
 import { oncePerTick } from '../../../proto/runtime/tick.ts';

@@ -1,10 +1,10 @@
 /** One consumer's cursor in one partition. It never blocks: `step` says what to wait for. */
 
-import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import type { ErrorCode, ErrorDetails } from '../../../proto/model/errors.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef, TopicId } from '../../../proto/model/ids.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
+import { retainedBytes } from '../../../proto/model/primitives/buffer-retention.ts';
 import type { Position } from '../../replication/core/reading.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { RemoteTier } from '../../replication/remote-tier.ts';

@@ -9,7 +9,7 @@
  * - resumed: holding the result of one. These go first, because others may need their memory.
  */
 
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BudgetAccount, MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import type { PartitionReader, ReadStep, StepLimits } from './partition-reader.ts';
 

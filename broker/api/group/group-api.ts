@@ -3,7 +3,7 @@
  */
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { isRedriveGroup } from '../../../proto/model/delivery.ts';
+import { isRedriveGroup } from '../../../proto/model/coordination/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import {
@@ -15,7 +15,7 @@ import {
   type TopicIdPartition,
   type TopicRef,
 } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { FairSemaphore } from '../../../proto/runtime/concurrency.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';

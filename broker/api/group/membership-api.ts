@@ -3,9 +3,9 @@
  * Native members use a `MemberStream` instead.
  */
 
-import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { copyUnpooled } from '../../../proto/model/primitives/buffer-retention.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { ClassicView } from '../../coordinator/group/classic-groups.ts';
 import type { ClassicCaller } from '../../coordinator/group/classic-members.ts';

@@ -11,7 +11,7 @@ import {
   type TopicId,
   type TopicRef,
 } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { noTopicId } from '../hosted-partitions.ts';
 
 export interface TopicPartitions extends TopicRef {

@@ -1,8 +1,12 @@
 /** Enforces fencing tokens on a partition's leader. `core/token-floors.ts` explains why it is safe. */
 
+import {
+  checkLockName,
+  type LockGuard,
+  lockLost,
+} from '../../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
-import { checkLockName, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import {

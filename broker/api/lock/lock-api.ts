@@ -1,10 +1,14 @@
 /** Lock operations: validation, authorization and routing to the lock's coordinator. */
 
+import {
+  checkLockTerms,
+  type LockGuard,
+  lockLost,
+} from '../../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import type { PartitionNumber, PartitionRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { checkLockTerms, type LockGuard, lockLost } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';

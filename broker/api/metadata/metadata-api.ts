@@ -3,9 +3,9 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { StateAccount } from '../../../proto/metadata/state-pool.ts';
-import { totalTextBytes } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { totalTextBytes } from '../../../proto/model/limits/client-state.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';

@@ -1,6 +1,5 @@
 /** The metadata that clients see, as a snapshot or as the changes between two images. */
 
-import { allViaListener, viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import {
   type BrokerImage,
@@ -10,6 +9,7 @@ import {
 } from '../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../proto/model/ids.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
+import { allViaListener, viaListener } from '../../cluster/broker-addresses.ts';
 import type { PartitionImage } from '../../cluster/metadata-source.ts';
 
 export interface MetadataUpdate extends BrokerStatus {

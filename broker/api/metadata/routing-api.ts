@@ -1,12 +1,12 @@
 /** Routing for clients that poll for metadata instead of subscribing to it, as Kafka's do. */
 
-import { allViaListener } from '../../../proto/metadata/broker-addresses.ts';
 import type { BrokerImage, TopicImage } from '../../../proto/metadata/image.ts';
 import { isReservedTopicName, isTopicName } from '../../../proto/metadata/topic-name.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId, TopicRef } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { allViaListener } from '../../cluster/broker-addresses.ts';
 import { waitForLatestMetadata } from '../../cluster/metadata-source.ts';
 import type { AdminApi } from '../admin/admin-api.ts';
 import type { ApiDependencies } from '../admission.ts';

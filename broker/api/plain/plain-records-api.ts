@@ -14,7 +14,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId, PartitionRef } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { MetadataSource } from '../../cluster/metadata-source.ts';
 import type { Operation } from '../../security/authorizer.ts';

@@ -7,7 +7,7 @@
 
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { decompressionLimit } from '../../../proto/records/compression/codecs.ts';

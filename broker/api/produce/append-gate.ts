@@ -8,7 +8,7 @@
  */
 
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { ProducerVerdict } from '../../replication/core/inputs.ts';

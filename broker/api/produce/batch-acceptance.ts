@@ -5,7 +5,7 @@
  * batch was first written. They therefore reject only a batch that is certainly new (rule 6.9).
  */
 
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BatchError } from '../../../proto/records/batch-error.ts';
 import { type BatchHeader, stampTimestamp } from '../../../proto/records/batch-header.ts';
 import {

@@ -1,9 +1,9 @@
 /** Takes one write of a produce request through validation and the `AppendGate` to its replica. */
 
-import { copyUnpooled, shrinkToFit } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, errorToFailure, type Failure } from '../../../proto/model/failure.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { copyUnpooled, shrinkToFit } from '../../../proto/model/primitives/buffer-retention.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { type BatchHeader, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';

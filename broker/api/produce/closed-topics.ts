@@ -1,7 +1,7 @@
 /** Keeps producers out of topics whose records are being copied in at fixed offsets. */
 
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 
 /**
  * Returns the failure for a write to such a topic. Check it before a transaction adds the partition,

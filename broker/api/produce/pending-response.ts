@@ -1,4 +1,4 @@
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { PendingWrites } from '../admission.ts';

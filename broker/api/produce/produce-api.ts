@@ -8,11 +8,11 @@
  * `PendingResponse` collects the results.
  */
 
-import { RetentionDebt } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
+import { RetentionDebt } from '../../../proto/model/primitives/buffer-retention.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { type Lane } from '../../../proto/runtime/scheduler.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';

@@ -1,7 +1,7 @@
 import type { Acks } from '../../../proto/model/acks.ts';
+import type { LockGuard } from '../../../proto/model/coordination/locks.ts';
 import type { Failure } from '../../../proto/model/failure.ts';
 import type { PartitionRef, TopicIdPartition } from '../../../proto/model/ids.ts';
-import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { LeaderEpoch, Offset } from '../../../proto/model/offset.ts';
 import type { PlainRecord } from '../../../proto/records/record-writer.ts';
 import type { Receipt } from '../../replication/core/effects.ts';

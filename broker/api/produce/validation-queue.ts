@@ -1,4 +1,4 @@
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { type Lane, type Scheduler, schedulerOf } from '../../../proto/runtime/scheduler.ts';

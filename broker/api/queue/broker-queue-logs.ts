@@ -6,7 +6,7 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, failureToError } from '../../../proto/model/failure.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { LogAccess, QueueLogs } from '../../queue/queue-logs.ts';
 import { queueCallTimeoutMs } from '../../queue/share-session.ts';

@@ -6,10 +6,10 @@
  */
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
-import { validateName } from '../../../proto/model/acls.ts';
+import { validateName } from '../../../proto/model/access/acls.ts';
+import type { RouteOwner } from '../../../proto/model/access/users.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
-import type { RouteOwner } from '../../../proto/model/users.ts';
+import { readQueueSettings } from '../../../proto/model/settings/queue-settings.ts';
 import type { Admission } from '../admission.ts';
 import type { RequestContext } from '../request.ts';
 

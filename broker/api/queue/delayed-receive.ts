@@ -4,11 +4,11 @@
  * and makes the previous record of each key durably finished.
  */
 
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
-import type { AcquiredRange } from '../../../proto/model/delivery.ts';
+import type { AcquiredRange } from '../../../proto/model/coordination/delivery.ts';
 import type { Failure } from '../../../proto/model/failure.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { type Demand, neededOf, type SharePartition } from '../../queue/core/share-partition.ts';

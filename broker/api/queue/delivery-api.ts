@@ -4,16 +4,16 @@
  */
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import {
   type Acknowledgement,
   maxReasonLength,
   maxStackLength,
   type RefusedRange,
-} from '../../../proto/model/delivery.ts';
+} from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import { partitionKey, type TopicIdPartition } from '../../../proto/model/ids.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import type { TransactionRef } from '../../coordinator/transaction/core/transaction-state.ts';

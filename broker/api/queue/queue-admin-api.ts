@@ -1,8 +1,6 @@
 import { type QueueImage, type TopicImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
-import { isOverStateQuota } from '../../../proto/model/client-state.ts';
-import { jobPageLimits } from '../../../proto/model/delivery.ts';
+import { jobPageLimits } from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure, failureToError } from '../../../proto/model/failure.ts';
 import {
@@ -11,8 +9,13 @@ import {
   type TopicId,
   type TopicIdPartition,
 } from '../../../proto/model/ids.ts';
+import { isOverStateQuota } from '../../../proto/model/limits/client-state.ts';
 import type { Offset, Revision } from '../../../proto/model/offset.ts';
-import { type QueueSettingName, readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
+import {
+  type QueueSettingName,
+  readQueueSettings,
+} from '../../../proto/model/settings/queue-settings.ts';
 import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';

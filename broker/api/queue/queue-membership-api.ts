@@ -1,6 +1,6 @@
-import { isOverStateQuota } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { defaultQueueSettings } from '../../../proto/model/queue-settings.ts';
+import { isOverStateQuota } from '../../../proto/model/limits/client-state.ts';
+import { defaultQueueSettings } from '../../../proto/model/settings/queue-settings.ts';
 import type { ShareHeartbeat } from '../../coordinator/group/core/share.ts';
 import type { GroupCoordinators } from '../../coordinator/group/group-coordinators.ts';
 import { type ApiDependencies, checkClientName } from '../admission.ts';

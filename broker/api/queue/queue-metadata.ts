@@ -1,10 +1,10 @@
 /** Authorizes, finds and changes a queue's entry in the cluster metadata. */
 
 import { clusterSetting, type QueueImage, topicNamed } from '../../../proto/metadata/image.ts';
-import { deadLetterCreationSetting } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { Revision } from '../../../proto/model/offset.ts';
-import { readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import { deadLetterCreationSetting } from '../../../proto/model/settings/broker-settings.ts';
+import { readQueueSettings } from '../../../proto/model/settings/queue-settings.ts';
 import { responseDeadline } from '../../../proto/runtime/clock.ts';
 import type { AdminChange, QueueChangeKind } from '../../cluster/controller-gateway.ts';
 import {

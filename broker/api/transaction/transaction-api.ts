@@ -2,11 +2,11 @@
 
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { isSystemTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
+import { anonymousTransactionPrefix } from '../../../proto/model/coordination/transactional-id.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import { type PartitionRef, producerId } from '../../../proto/model/ids.ts';
 import { producerEpoch } from '../../../proto/model/offset.ts';
-import { anonymousTransactionPrefix } from '../../../proto/model/transactional-id.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import { requireLoaded, waitForLatestMetadata } from '../../cluster/metadata-source.ts';

@@ -4,11 +4,11 @@ import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord, RecordKind } from '../../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
-import { allBrokers } from '../../../proto/model/broker-settings.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { TopicCopy } from '../../../proto/model/recovery-point.ts';
-import { backsUpRecords } from '../../../proto/model/topic-settings.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+import { allBrokers } from '../../../proto/model/settings/broker-settings.ts';
+import { backsUpRecords } from '../../../proto/model/settings/topic-settings.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 
 /** A topic that is being restored is left out, so that its incomplete state is never taken for a backup. */
 export function isListed({ isInternal, settings }: TopicImage): boolean {

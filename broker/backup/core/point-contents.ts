@@ -9,7 +9,7 @@
 import type { TopicImage } from '../../../proto/metadata/image.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Gap, LogRange, PointRoot, ShardCopy } from '../../../proto/model/recovery-point.ts';
-import { holdsProgress } from '../../../proto/model/topic-settings.ts';
+import { holdsProgress } from '../../../proto/model/settings/topic-settings.ts';
 import { isBackedUp, isListed } from './metadata-copy.ts';
 import { type Point, rangeKey } from './recovery-point.ts';
 

@@ -1,6 +1,6 @@
 /** Prepares a backup's batches for a new log, in which every record keeps its offset. */
 
-import { maxRestoredBatches } from '../../../proto/model/restore.ts';
+import { maxRestoredBatches } from '../../../proto/model/cluster/restore.ts';
 import {
   type BatchHeader,
   batchHeaders,

@@ -4,7 +4,7 @@
  */
 
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import {
   type ClassicJoin,
   type ClassicSync,

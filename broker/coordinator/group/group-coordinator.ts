@@ -1,10 +1,13 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
-import { anonymousName } from '../../../proto/model/client-state.ts';
-import { isRedriveGroup } from '../../../proto/model/delivery.ts';
+import { isRedriveGroup } from '../../../proto/model/coordination/delivery.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
-import { type GroupSettings, readGroupSettings } from '../../../proto/model/group-settings.ts';
 import type { PartitionKey, ProducerId } from '../../../proto/model/ids.ts';
-import type { Steps } from '../../../proto/model/steps.ts';
+import { anonymousName } from '../../../proto/model/limits/client-state.ts';
+import type { Steps } from '../../../proto/model/primitives/steps.ts';
+import {
+  type GroupSettings,
+  readGroupSettings,
+} from '../../../proto/model/settings/group-settings.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { runSteps } from '../../../proto/runtime/sliced-work.ts';

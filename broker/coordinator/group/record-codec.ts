@@ -11,8 +11,6 @@ import {
   type MemberState,
   type PartitionKey as PartitionKeyMessage,
 } from '../../../proto/generated/highwater/group/v1/records.ts';
-import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import { anonymousName } from '../../../proto/model/client-state.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
@@ -21,7 +19,9 @@ import {
   producerId,
   type TopicId,
 } from '../../../proto/model/ids.ts';
-import { encodeStored } from '../../../proto/model/stored.ts';
+import { anonymousName } from '../../../proto/model/limits/client-state.ts';
+import { copyUnpooled } from '../../../proto/model/primitives/buffer-retention.ts';
+import { encodeStored } from '../../../proto/model/primitives/stored.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import { isAssignor } from './core/assignors.ts';
 import {

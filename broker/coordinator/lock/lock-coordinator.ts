@@ -1,7 +1,7 @@
+import { type LockGuard, lockLost } from '../../../proto/model/coordination/locks.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { type LockGuard, lockLost } from '../../../proto/model/locks.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
 import { Coordinator, type CoordinatorOptions } from '../runtime/coordinator.ts';

@@ -3,7 +3,7 @@
 import { brokerMethods } from '../../../proto/link/methods.ts';
 import { lockEpochBase } from '../../../proto/metadata/image.ts';
 import { locksTopic } from '../../../proto/metadata/topic-name.ts';
-import type { LockGuard } from '../../../proto/model/locks.ts';
+import type { LockGuard } from '../../../proto/model/coordination/locks.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import {
   CoordinatorRuntime,

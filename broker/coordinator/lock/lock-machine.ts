@@ -3,7 +3,7 @@ import {
   LockCounterValue,
   LockRecordKey,
 } from '../../../proto/generated/highwater/lock/v1/records.ts';
-import { encodeStored } from '../../../proto/model/stored.ts';
+import { encodeStored } from '../../../proto/model/primitives/stored.ts';
 import type { StateMachine, StoredRecord } from '../runtime/state-machine.ts';
 import {
   type ClaimRef,

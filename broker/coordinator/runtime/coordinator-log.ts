@@ -1,7 +1,7 @@
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import { nextBatch, readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';

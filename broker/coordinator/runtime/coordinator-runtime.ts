@@ -4,24 +4,23 @@
  * after a failure.
  */
 
-import { addressDetails, viaListener } from '../../../proto/metadata/broker-addresses.ts';
 import {
   type BrokerImage,
   type MetadataImage,
   type TopicImage,
   topicNamed,
 } from '../../../proto/metadata/image.ts';
-import type { StateKind } from '../../../proto/model/client-state.ts';
 import {
   type CoordinatorFailure,
   describeCoordinatorFailure,
-} from '../../../proto/model/coordinator-failure.ts';
+} from '../../../proto/model/cluster/coordinator-failure.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, partitionNumber } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import type { StateKind } from '../../../proto/model/limits/client-state.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { LeaderEpoch } from '../../../proto/model/offset.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
-import { encodeTopicConfig, type TopicConfig } from '../../../proto/model/topic-config.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
+import { encodeTopicConfig, type TopicConfig } from '../../../proto/model/settings/topic-config.ts';
 import { internalPartition } from '../../../proto/records/internal-partition.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
@@ -29,6 +28,7 @@ import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import { waitUntil } from '../../../proto/runtime/wait-until.ts';
+import { addressDetails, viaListener } from '../../cluster/broker-addresses.ts';
 import type { StatePools } from '../../cluster/state-pools.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';

@@ -1,6 +1,6 @@
 import type { StatePool } from '../../../proto/metadata/state-pool.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { slicedJob } from '../../../proto/runtime/sliced-work.ts';
 import {

@@ -7,10 +7,10 @@
  * reloaded, because some of the failed records may be in the log anyway.
  */
 
-import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
 import { asMaybeWritten, HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { copyUnpooled } from '../../../proto/model/primitives/buffer-retention.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';

@@ -1,4 +1,4 @@
-import type { StateCharge } from '../../../proto/model/client-state.ts';
+import type { StateCharge } from '../../../proto/model/limits/client-state.ts';
 /**
  * The pure definition of a coordinator: its state, its records and their encoding.
  *

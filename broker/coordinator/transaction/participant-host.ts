@@ -3,9 +3,9 @@
  * partitions and for the offsets of groups.
  */
 
-import { groupSubject } from '../../../proto/console/event-subjects.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
+import { groupSubject } from '../../../proto/model/cluster/event-subjects.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import {
   type PartitionKey,

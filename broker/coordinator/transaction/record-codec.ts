@@ -4,7 +4,7 @@ import {
   type StoredParticipant,
   StoredTransaction,
 } from '../../../proto/generated/highwater/transaction/v1/records.ts';
-import { encodeStored } from '../../../proto/model/stored.ts';
+import { encodeStored } from '../../../proto/model/primitives/stored.ts';
 import type { StoredRecord } from '../runtime/state-machine.ts';
 import {
   type DecidedTransaction,

@@ -2,7 +2,7 @@ import type { StatePool } from '../../../proto/metadata/state-pool.ts';
 import { type ErrorCode, HighwaterError } from '../../../proto/model/errors.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { endOfTick } from '../../../proto/runtime/tick.ts';

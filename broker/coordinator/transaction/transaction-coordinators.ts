@@ -15,7 +15,7 @@ import {
 } from '../../../proto/metadata/topic-name.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import type { BrokerCalls } from '../../cluster/broker-calls.ts';
 import type { ControllerClient } from '../../cluster/controller-client.ts';

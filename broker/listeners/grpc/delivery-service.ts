@@ -1,9 +1,9 @@
 /** Translates `DeliveryService` to the delivery API. */
 import * as wire from '../../../proto/generated/highwater/v1/delivery.ts';
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
-import type { Acknowledgement } from '../../../proto/model/delivery.ts';
+import type { Acknowledgement } from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import { estimateDecodedBytes } from '../../../proto/rpc/decoded-size.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';
 import { methodLabel, type StreamMethod } from '../../../proto/runtime/rpc.ts';

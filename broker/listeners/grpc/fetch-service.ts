@@ -3,7 +3,7 @@
 import type * as wire from '../../../proto/generated/highwater/v1/fetch.ts';
 import { fetchService } from '../../../proto/generated/highwater/v1/fetch.ts';
 import type { Failure } from '../../../proto/model/failure.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { type FetchApi, totalBatchBytes } from '../../api/fetch/fetch-api.ts';
 import type { OffsetQuery } from '../../api/fetch/offsets-api.ts';

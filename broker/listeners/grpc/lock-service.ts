@@ -1,7 +1,7 @@
 /** Translates `LockService` to the lock API. */
 import { lockService } from '../../../proto/generated/highwater/v1/lock.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { MethodRouter } from './method-router.ts';
 

@@ -7,9 +7,9 @@
  * The stream ends cleanly only after every accepted call has a response, and accepts none after that.
  */
 import type { WorkRequest, WorkResponse } from '../../../proto/generated/highwater/v1/delivery.ts';
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure } from '../../../proto/model/failure.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import { estimateDecodedBytes } from '../../../proto/rpc/decoded-size.ts';
 import { isOperationalError } from '../../../proto/rpc/handler-errors.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';

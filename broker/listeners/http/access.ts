@@ -6,8 +6,8 @@
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { formatHostPort, isLoopback } from '../../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import { formatHostPort, isLoopback } from '../../../proto/model/network/host-port.ts';
+import type { NodeConfig } from '../../config/node-settings.ts';
 import type { SeriesFilter } from '../../metrics/registry.ts';
 import type { AccessControl } from '../../security/access-control.ts';
 import { type Credentials, type Principal, permissionsKey } from '../../security/authenticator.ts';

@@ -13,8 +13,8 @@ import {
 } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { limitConnections, slotOf } from '../../../proto/runtime/node/connection-limits.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';

@@ -4,7 +4,7 @@ import { encodeResponse } from '../../../proto/kafka/envelope.ts';
 import { kafkaErrors } from '../../../proto/kafka/error-codes.ts';
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import type { LiveCluster } from '../../api/metadata/routing-api.ts';
 import { clusterError } from './errors.ts';

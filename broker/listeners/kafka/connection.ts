@@ -11,7 +11,7 @@
  * request that waits for its memory.
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';

@@ -15,7 +15,7 @@ import {
 import { apiVersionsApi } from '../../../proto/kafka/messages/connection.ts';
 import type { KafkaApi, RequestOf, ResponseOf } from '../../../proto/kafka/schema.ts';
 import { errorTable, HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { isOperationalError, reportUnexpectedError } from '../../../proto/rpc/handler-errors.ts';
 import { listenForAbort } from '../../../proto/runtime/abort.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';

@@ -5,7 +5,7 @@
  * A request reserves its whole size at once, so one that has been granted can always complete.
  * Principals take turns. While others wait, a holder that makes too little progress loses its reservation.
  */
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import { type Contender, FairQueue } from '../../../proto/runtime/fair-queue.ts';
 

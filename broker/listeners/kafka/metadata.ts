@@ -7,7 +7,7 @@ import type { TopicImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { errorToFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId, TopicRef } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BrokerApi } from '../../api/broker-api.ts';
 import { noTopicId } from '../../api/hosted-partitions.ts';
 import type { LiveCluster, TopicLookup } from '../../api/metadata/routing-api.ts';

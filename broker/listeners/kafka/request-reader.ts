@@ -7,7 +7,7 @@
  */
 import { FrameReader } from '../../../proto/kafka/frame-reader.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { PortResources } from '../../../proto/runtime/socket.ts';
 import type { LargeRequest, LargeRequests } from './large-requests.ts';

@@ -2,9 +2,10 @@
  * The sending side of a Kafka connection: holds the requests in flight, and writes their responses in
  * request order, which is how clients match them.
  */
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { BudgetAccount } from '../../../proto/runtime/memory-budget.ts';
 import type { ByteSocket } from '../../../proto/runtime/socket.ts';
 import type { Releasable } from './router.ts';

@@ -3,10 +3,10 @@
  * SASL exchange replaces it. A client may repeat the exchange to extend its session (KIP-368).
  */
 
+import type { SaslMechanism } from '../../../proto/model/access/users.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import type { SaslMechanism } from '../../../proto/model/users.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { ClientLane } from '../../../proto/runtime/scheduler.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';

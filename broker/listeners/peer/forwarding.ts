@@ -15,7 +15,7 @@ import {
 } from '../../../proto/model/errors.ts';
 import { createFailure, type Failure } from '../../../proto/model/failure.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { type Clock, responseDeadline } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';

@@ -6,10 +6,10 @@
  */
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
-import { type NodeConfig, parseNodeConfig } from '../../../proto/model/node-settings.ts';
-import type { FileSystem } from '../../../proto/runtime/file-system.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
+import { type NodeConfig, parseNodeConfig } from '../../config/node-settings.ts';
 import { readIdentity } from '../../storage/data-directory.ts';
+import type { FileSystem } from '../../storage/disk/file-system.ts';
 import { ConfigError, parseSettings } from '../config.ts';
 
 type Settings = ReadonlyMap<string, string>;

@@ -1,9 +1,9 @@
 /** Runs the shards of a machine, and serves their combined health and metrics. It carries no records. */
 
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
+import type { NodeConfig } from '../../config/node-settings.ts';
 import type { HttpCaller } from '../../listeners/http/access.ts';
 import {
   type ScrapeResult,

@@ -6,7 +6,7 @@
  * clock, so leaders need not talk to each other or store anything: a new leader takes only the turns
  * that come after it started, which its predecessor cannot have used.
  */
-import type { QueueRate } from '../../../proto/model/queue-settings.ts';
+import type { QueueRate } from '../../../proto/model/settings/queue-settings.ts';
 
 export interface RateShare extends QueueRate {
   /** How many partitions share the rate. */

@@ -22,11 +22,11 @@ import {
   type DroppedRecords,
   type RefusedRange,
   reclaimGraceMs,
-} from '../../../proto/model/delivery.ts';
+} from '../../../proto/model/coordination/delivery.ts';
 import type { ProducerId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
+import type { QueueSettings } from '../../../proto/model/settings/queue-settings.ts';
 import type { ProducerIdentity } from '../../coordinator/transaction/core/transaction-state.ts';
 import { type Holder, Holders } from './holders.ts';
 import { RateLimiter, type RateShare } from './rate-limiter.ts';

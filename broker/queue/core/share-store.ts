@@ -6,8 +6,6 @@
  */
 
 import type { QueueImage } from '../../../proto/metadata/image.ts';
-import { copyUnpooled } from '../../../proto/model/buffer-retention.ts';
-import { anonymousName, type StateCharge } from '../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import {
   type PartitionKey,
@@ -17,8 +15,10 @@ import {
   type TopicIdPartition,
   type TopicRef,
 } from '../../../proto/model/ids.ts';
+import { anonymousName, type StateCharge } from '../../../proto/model/limits/client-state.ts';
 import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
-import type { Steps } from '../../../proto/model/steps.ts';
+import { copyUnpooled } from '../../../proto/model/primitives/buffer-retention.ts';
+import type { Steps } from '../../../proto/model/primitives/steps.ts';
 
 export interface ShareId extends TopicIdPartition {
   readonly queueId: string;

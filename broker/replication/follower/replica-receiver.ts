@@ -15,11 +15,11 @@ import {
   type OpenReplica,
   type ReplicaReport,
 } from '../../../proto/generated/highwater/peer/v1/replication.ts';
-import { joinChunks } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import { joinChunks } from '../../../proto/model/primitives/buffer-retention.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type {
   LinkCloseReason,

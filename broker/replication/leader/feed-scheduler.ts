@@ -13,8 +13,8 @@
  * - A slot is in at most one queue, once.
  * - A disk read counts against the limit until its slot is served, so a stalled link stops reading.
  */
-import { limits } from '../../../proto/model/limits.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { FeedSlot } from './feed-slot.ts';
 
 const maxConcurrentReads = 16;

@@ -19,7 +19,7 @@ import {
   type Offset,
   offset,
 } from '../../../proto/model/offset.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import type { LogRead } from '../../storage/log/log-reader.ts';
 import { encodeProducers } from '../../storage/log-metadata.ts';

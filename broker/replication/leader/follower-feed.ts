@@ -18,11 +18,11 @@ import {
   type SlotBatches,
   type SlotWatermark,
 } from '../../../proto/generated/highwater/peer/v1/replication.ts';
-import { joinChunks, retainedOverhead } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
+import { joinChunks, retainedOverhead } from '../../../proto/model/primitives/buffer-retention.ts';
 import { type Clock, DeadlineTimer } from '../../../proto/runtime/clock.ts';
 import type { LinkStream, LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';

@@ -6,8 +6,11 @@ import {
   type MetadataImage,
   partitionsOn,
 } from '../../../proto/metadata/image.ts';
-import { followerRateSetting, leaderRateSetting } from '../../../proto/model/broker-settings.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import {
+  followerRateSetting,
+  leaderRateSetting,
+} from '../../../proto/model/settings/broker-settings.ts';
 
 /**
  * True for a replica that is being added or that the topic's settings list, until it joins the ISR

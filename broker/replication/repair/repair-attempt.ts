@@ -6,13 +6,13 @@ import type { CopyBatchesResponse } from '../../../proto/generated/highwater/pee
 import type { NodeId } from '../../../proto/model/ids.ts';
 import { type LeaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import { isTransactional } from '../../../proto/records/control-batch.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import {
   type DamagedRange,
   type ExpectedSegment,
   isInFirstBlock,
 } from '../../storage/core/damaged-ranges.ts';
 import { epochAt } from '../../storage/core/epoch-history.ts';
+import { FileSystemError } from '../../storage/disk/file-system.ts';
 import type { LogRepair } from '../../storage/log/log-repair.ts';
 import type { LogOrigin, PartitionLog } from '../../storage/log/partition-log.ts';
 import {

@@ -9,9 +9,9 @@ import {
   prefixOf,
   principalPrefix,
   type ResourceType,
-} from '../../../proto/model/acls.ts';
-import { binarySearch } from '../../../proto/model/binary-search.ts';
-import { canonicalIpAddress } from '../../../proto/model/host-port.ts';
+} from '../../../proto/model/access/acls.ts';
+import { canonicalIpAddress } from '../../../proto/model/network/host-port.ts';
+import { binarySearch } from '../../../proto/model/primitives/binary-search.ts';
 
 const bits = {
   read: 1 << 0,

@@ -11,7 +11,7 @@ import {
   type ScramMechanism,
   scramMechanisms,
   type UserCredential,
-} from '../../../proto/model/users.ts';
+} from '../../../proto/model/access/users.ts';
 import { scramDefaults } from '../../../proto/security/scram-credentials.ts';
 
 /** The credential parameters that a client can observe without knowing the password. */

@@ -7,7 +7,6 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import {
@@ -15,6 +14,7 @@ import {
   parseBearerToken,
   type UserPassword,
 } from '../../../proto/security/authorization-header.ts';
+import type { NodeConfig } from '../../config/node-settings.ts';
 import type { AuditLog } from '../audit-log.ts';
 import {
   type Authenticator,

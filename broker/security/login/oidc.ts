@@ -5,13 +5,13 @@
  * offer. jose is loaded on first use, so that nodes without OIDC start faster.
  */
 import type { JSONWebKeySet, JWTPayload, JWTVerifyGetKey } from 'jose';
-import { validateName } from '../../../proto/model/acls.ts';
+import { validateName } from '../../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { RateLimitedLogger } from '../../../proto/runtime/rate-limited-logger.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
+import type { NodeConfig } from '../../config/node-settings.ts';
 import type { Login } from '../authenticator.ts';
 import type { LoginQueue } from './login-queue.ts';
 

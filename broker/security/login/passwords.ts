@@ -6,11 +6,11 @@
  */
 import { timingSafeEqual } from 'node:crypto';
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
+import type { ScramMechanism, UserCredential } from '../../../proto/model/access/users.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import type { ScramMechanism, UserCredential } from '../../../proto/model/users.ts';
 import type { UserPassword } from '../../../proto/security/authorization-header.ts';
 import { deriveCredential } from '../../../proto/security/scram-credentials.ts';
+import type { NodeConfig } from '../../config/node-settings.ts';
 import type { Identity, Login } from '../authenticator.ts';
 import { Decoys } from './decoys.ts';
 

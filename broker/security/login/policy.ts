@@ -1,6 +1,6 @@
-import { isLoopback } from '../../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import type { SaslMechanism } from '../../../proto/model/users.ts';
+import type { SaslMechanism } from '../../../proto/model/access/users.ts';
+import { isLoopback } from '../../../proto/model/network/host-port.ts';
+import type { NodeConfig } from '../../config/node-settings.ts';
 
 /** How the clients of one listener may sign in. */
 export interface AuthenticationPolicy {

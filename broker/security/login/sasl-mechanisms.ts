@@ -5,7 +5,7 @@ import {
   type SaslMechanism,
   type ScramMechanism,
   scramMechanisms,
-} from '../../../proto/model/users.ts';
+} from '../../../proto/model/access/users.ts';
 import type { Login } from '../authenticator.ts';
 import {
   checkActsAsSelf,

@@ -7,7 +7,7 @@
  * timestamp deltas are rebased on it.
  */
 
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type BatchHeader, withCrc } from '../../../proto/records/batch-header.ts';
 import {
   attributeBits,

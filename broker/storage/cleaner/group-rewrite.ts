@@ -3,9 +3,9 @@
  * dry run first, and is not rewritten if nothing would change.
  */
 import type { Offset } from '../../../proto/model/offset.ts';
-import { type FileHandle, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import { SparseIndex } from '../core/sparse-index.ts';
+import { type FileHandle, FileSystemError, writeAll } from '../disk/file-system.ts';
 import type { LogContext } from '../log-context.ts';
 import { type SwapFile, swapFileName } from '../segment/segment-files.ts';
 import { BatchFilter, type CompactionPass, type EmittedBatch } from './batch-filter.ts';

@@ -9,7 +9,6 @@
  * wait for a pass. A pass gives up if it finds that its segments have changed.
  */
 
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
 import {
   type CompactionPlan,
@@ -19,6 +18,7 @@ import {
 } from '../core/compaction-policy.ts';
 import type { QueueHold } from '../core/log-policies.ts';
 import { unpackProducers } from '../core/packed-producers.ts';
+import { FileSystemError } from '../disk/file-system.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import { replayProducers } from '../log/producer-replay.ts';
 import type { LogContext } from '../log-context.ts';

@@ -6,8 +6,8 @@
  * only after a second scan, run as an operation of the log, has confirmed it.
  */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import { TokenBucket } from '../../../proto/runtime/token-bucket.ts';
+import { FileSystemError } from '../disk/file-system.ts';
 import type { PartitionLog } from '../log/partition-log.ts';
 import type { LogContext } from '../log-context.ts';
 import { hasBytes } from '../log-metadata.ts';

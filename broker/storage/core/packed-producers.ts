@@ -11,8 +11,8 @@
  * objects they would take eight times the memory, and a third of a second per load or unload.
  */
 
-import { shrinkToFit, totalLength } from '../../../proto/model/buffer-retention.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
+import { shrinkToFit, totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
 import { readInt64, writeInt64 } from '../../../proto/records/int64.ts';
 
 /** Replaces the base offset of a batch whose transaction was aborted. */

@@ -15,7 +15,7 @@
  * stay in memory. `log/producer-memory.ts` decides when. No verdict depends on where it is (rule B6.10).
  */
 
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../proto/records/batch-layout.ts';
 import {

@@ -8,7 +8,7 @@
  * To avoid an object per entry, entries are triples in one flat array: offset, byte position, and
  * the largest timestamp before that position.
  */
-import { binarySearch } from '../../../proto/model/binary-search.ts';
+import { binarySearch } from '../../../proto/model/primitives/binary-search.ts';
 
 /** Bytes of log between two entries: 2,000 entries for a segment of the default size. */
 export const indexIntervalBytes = 64 * 1024;

@@ -6,7 +6,7 @@
  * offset (LSO) is the first offset of the oldest unstable transaction, or else the high watermark.
  */
 
-import { binarySearch } from '../../../proto/model/binary-search.ts';
+import { binarySearch } from '../../../proto/model/primitives/binary-search.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import {
   isControl,

@@ -1,7 +1,7 @@
 /**
  * Creates directories durably. A new entry is durable only once its parent is synced (rule B5.1).
  */
-import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
+import { type FileSystem, FileSystemError } from '../disk/file-system.ts';
 
 /** Creates log folders, sharing one sync of their parent among all those created so far. */
 export class LogFolders {

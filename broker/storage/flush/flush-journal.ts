@@ -20,7 +20,7 @@ import {
   type FileSystem,
   FileSystemError,
   writeAll,
-} from '../../../proto/runtime/file-system.ts';
+} from '../disk/file-system.ts';
 import type { DiskSpace } from '../disk-space.ts';
 import { LogChanges, type LogStore } from '../log-store.ts';
 import {

@@ -3,9 +3,9 @@
  * heartbeats, so that the controller can compare disks.
  */
 
-import { LatencyHistogram } from '../../../proto/console/latency-buckets.ts';
+import { LatencyHistogram } from '../../../proto/model/cluster/latency-buckets.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { type FileSystem, writeAll } from '../../../proto/runtime/file-system.ts';
+import { type FileSystem, writeAll } from '../disk/file-system.ts';
 
 /** A flush that ended longer ago says nothing about the disk now. */
 const maxSampleAgeMs = 3_000;

@@ -7,7 +7,6 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { KeyValueOpener, KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { ChecksummedStore, checksumTable, type RowGroup } from '../checksummed-store.ts';
 import {
@@ -16,6 +15,7 @@ import {
   readIdentity,
   readShutdownMarker,
 } from '../data-directory.ts';
+import type { FileSystem } from '../disk/file-system.ts';
 import { IoWatchdog } from '../flush/io-watchdog.ts';
 import { logName, parseLogName } from '../log-key.ts';
 import { LogStore, logTables } from '../log-store.ts';

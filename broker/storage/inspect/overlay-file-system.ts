@@ -7,7 +7,7 @@ import {
   type FileStat,
   type FileSystem,
   FileSystemError,
-} from '../../../proto/runtime/file-system.ts';
+} from '../disk/file-system.ts';
 import { readFully } from '../segment/segment-scan.ts';
 
 interface OverlayWrite {

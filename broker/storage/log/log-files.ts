@@ -10,7 +10,7 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import { FileSystemError } from '../disk/file-system.ts';
 import type { LogContext } from '../log-context.ts';
 import { logName } from '../log-key.ts';
 import type { LogDamage, LogPosition } from '../log-metadata.ts';

@@ -8,7 +8,7 @@
 
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
-import type { FileSystem } from '../../../proto/runtime/file-system.ts';
+import type { FileSystem } from '../disk/file-system.ts';
 import { createDirectoryDurably } from '../flush/directory-sync.ts';
 import type { LogContext } from '../log-context.ts';
 import { logName } from '../log-key.ts';

@@ -7,7 +7,6 @@
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
-import { type FileHandle, FileSystemError, writeAll } from '../../../proto/runtime/file-system.ts';
 import {
   type BatchRun,
   type DamagedRange,
@@ -16,6 +15,7 @@ import {
   intactRuns,
   isDoubtful,
 } from '../core/damaged-ranges.ts';
+import { type FileHandle, FileSystemError, writeAll } from '../disk/file-system.ts';
 import type { LogContext } from '../log-context.ts';
 import { LogChanges } from '../log-store.ts';
 import {

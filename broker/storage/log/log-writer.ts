@@ -14,8 +14,8 @@
  */
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { FlushShare } from '../core/flush-plan.ts';
+import { FileSystemError } from '../disk/file-system.ts';
 import type { FlushTarget, JournalShare } from '../flush/flush-scheduler.ts';
 import { UnflushedFiles } from '../flush/unflushed-files.ts';
 import type { LogConfig } from '../log-config.ts';

@@ -22,7 +22,6 @@ import { type LeaderEpoch, leaderEpoch, type Offset, offset } from '../../../pro
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { isMarkerBatch } from '../../../proto/records/control-batch.ts';
 import type { Semaphore } from '../../../proto/runtime/concurrency.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import { type DamagedRange, describeOffsets } from '../core/damaged-ranges.ts';
 import {
   beginEpoch,
@@ -39,6 +38,7 @@ import type {
   ProducerState,
   SequenceVerdict,
 } from '../core/producer-state.ts';
+import { FileSystemError } from '../disk/file-system.ts';
 import type { LogConfig } from '../log-config.ts';
 import { type LogContext, logFolderPath } from '../log-context.ts';
 import type { LogDamage, LogMetadata, LogPosition } from '../log-metadata.ts';

@@ -4,8 +4,8 @@
  * order. An unwritten batch is never evicted, because it cannot be read from anywhere else.
  */
 
-import { binarySearch } from '../../../proto/model/binary-search.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+import { binarySearch } from '../../../proto/model/primitives/binary-search.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { LogBatch } from '../segment/segment.ts';
 
 /** Fewer stale slots do not justify a pass over the eviction queue. */

@@ -1,9 +1,12 @@
 /** The batches that a `LogWriter` holds in memory until they are both written and stored. */
 
-import { copyTogether, RetentionMonitor } from '../../../proto/model/buffer-retention.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+import {
+  copyTogether,
+  RetentionMonitor,
+} from '../../../proto/model/primitives/buffer-retention.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import { type ActiveSegmentInfo, type RollSettings, shouldRoll } from '../core/log-policies.ts';
 import type { JournalShare } from '../flush/flush-scheduler.ts';
 import type { JournalEntry } from '../flush/journal-format.ts';

@@ -13,7 +13,7 @@ import {
   type FileSystem,
   FileSystemError,
   writeAll,
-} from '../../../proto/runtime/file-system.ts';
+} from '../disk/file-system.ts';
 import {
   type BlockHeader,
   blockAlignment,

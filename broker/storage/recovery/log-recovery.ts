@@ -10,10 +10,10 @@
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { leaderEpoch, type Offset, offset } from '../../../proto/model/offset.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
-import { type FileHandle, writeAll } from '../../../proto/runtime/file-system.ts';
 import { diskBlockBytes } from '../core/damaged-ranges.ts';
 import { beginEpoch, type EpochHistory, epochAt } from '../core/epoch-history.ts';
 import type { ProducerSnapshot } from '../core/producer-state.ts';
+import { type FileHandle, writeAll } from '../disk/file-system.ts';
 import { ignoreDamagedLog } from '../log/log-files.ts';
 import { replayProducers } from '../log/producer-replay.ts';
 import { defaultLogConfig } from '../log-config.ts';

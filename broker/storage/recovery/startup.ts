@@ -9,9 +9,9 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
-import { type FileSystem, FileSystemError } from '../../../proto/runtime/file-system.ts';
 import { damagedFile } from '../damaged-file.ts';
 import type { DataDirectory } from '../data-directory.ts';
+import { type FileSystem, FileSystemError } from '../disk/file-system.ts';
 import { secretSequence } from '../flush/journal-format.ts';
 import { finishRemovals, listQuarantine, syncQuarantine } from '../log/log-removal.ts';
 import {

@@ -11,10 +11,10 @@
  */
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
-import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { DescriptorShortage } from '../descriptor-shortage.ts';
+import type { FileHandle, FileSystem } from '../disk/file-system.ts';
 import type { IoWatchdog } from '../flush/io-watchdog.ts';
 
 export interface HandleLease {

@@ -1,13 +1,13 @@
 /** Names, lists, trims and copies the files in a log's folder. */
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
+import { diskBlockBytes } from '../core/damaged-ranges.ts';
 import {
   type FileHandle,
   type FileSystem,
   FileSystemError,
   writeAll,
-} from '../../../proto/runtime/file-system.ts';
-import { diskBlockBytes } from '../core/damaged-ranges.ts';
+} from '../disk/file-system.ts';
 import { createDirectoryDurably } from '../flush/directory-sync.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandlePool } from './handle-pool.ts';

@@ -5,9 +5,9 @@
 
 import { invariant } from '../../../proto/model/invariant.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { FileSystem } from '../../../proto/runtime/file-system.ts';
 import type { RetainedSegment } from '../core/log-policies.ts';
 import type { IndexEntry } from '../core/sparse-index.ts';
+import type { FileSystem } from '../disk/file-system.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandlePool } from './handle-pool.ts';
 import { corruptionError, type LogBatch, type Segment, sumBytes } from './segment.ts';

@@ -9,8 +9,8 @@ import {
   readBatchHeader,
 } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes } from '../../../proto/records/batch-layout.ts';
-import { type FileHandle, FileSystemError } from '../../../proto/runtime/file-system.ts';
 import { type EpochHistory, epochAt } from '../core/epoch-history.ts';
+import { type FileHandle, FileSystemError } from '../disk/file-system.ts';
 import type { HandlePool } from './handle-pool.ts';
 
 /** The read size. The buffer grows for a larger batch. */

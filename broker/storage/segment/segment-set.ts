@@ -3,11 +3,11 @@
  * the offset where the previous one ends.
  */
 
-import { binarySearch } from '../../../proto/model/binary-search.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
+import { binarySearch } from '../../../proto/model/primitives/binary-search.ts';
 import { batchHeaderBytes, layout } from '../../../proto/records/batch-layout.ts';
 import { readInt64 } from '../../../proto/records/int64.ts';
 import { type IndexEntry, SparseIndex } from '../core/sparse-index.ts';

@@ -1,5 +1,5 @@
 /** Finds the valid batches of a damaged segment. Unlike a scan, it carries on after invalid bytes. */
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import {
   type BatchHeader,
@@ -7,8 +7,8 @@ import {
   readBatchHeader,
 } from '../../../proto/records/batch-header.ts';
 import { batchHeaderBytes, batchMagic, layout } from '../../../proto/records/batch-layout.ts';
-import type { FileHandle } from '../../../proto/runtime/file-system.ts';
 import { type BatchRun, diskBlockBytes } from '../core/damaged-ranges.ts';
+import type { FileHandle } from '../disk/file-system.ts';
 import { ignoreUnreadable, readFully, type ScannedBatch, scanSegment } from './segment-scan.ts';
 
 type ReadableFile = Pick<FileHandle, 'read'>;

@@ -14,7 +14,7 @@
  * the first to `.commit` is their commit point. They then become `.swap` files, that one last, and
  * are swapped in oldest first.
  */
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
+import { FileSystemError } from '../disk/file-system.ts';
 import {
   type LogFolder,
   listFolder,

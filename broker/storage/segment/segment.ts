@@ -7,8 +7,8 @@
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
-import { writeAll } from '../../../proto/runtime/file-system.ts';
 import type { SparseIndex } from '../core/sparse-index.ts';
+import { writeAll } from '../disk/file-system.ts';
 import type { IoWatchdog } from '../flush/io-watchdog.ts';
 import type { LogPosition } from '../log-metadata.ts';
 import type { HandleLease, HandlePool, LeaseHolder } from './handle-pool.ts';

@@ -2,7 +2,7 @@
 
 import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { TopicSettings } from '../../../proto/model/topic-settings.ts';
+import type { TopicSettings } from '../../../proto/model/settings/topic-settings.ts';
 import { type EpochHistory, epochAt } from '../../storage/core/epoch-history.ts';
 import { extensionFor, type QueueHold } from '../../storage/core/log-policies.ts';
 

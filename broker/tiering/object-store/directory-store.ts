@@ -17,8 +17,9 @@ import type { Dirent } from 'node:fs';
 import { mkdir, open, readdir, rename, rmdir, stat, unlink, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { isObjectKey } from '../../../proto/model/storage-url.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
+import { isObjectKey } from '../../config/storage-url.ts';
+import { digest } from './digest.ts';
 import {
   type GetOptions,
   type ListedObject,
@@ -26,8 +27,7 @@ import {
   ObjectStoreError,
   type PutOptions,
   type StoredObject,
-} from '../../../proto/runtime/object-store.ts';
-import { digest } from './digest.ts';
+} from './object-store.ts';
 
 const stagingFolder = '.staging';
 /** A staged file of this age was left by a crash. Deleting one is always safe. */

@@ -1,6 +1,6 @@
-import type { StorageLocation } from '../../../proto/model/storage-url.ts';
-import type { ObjectStore } from '../../../proto/runtime/object-store.ts';
+import type { StorageLocation } from '../../config/storage-url.ts';
 import { DirectoryStore } from './directory-store.ts';
+import type { ObjectStore } from './object-store.ts';
 import { type Environment, S3Client } from './s3-client.ts';
 import { S3Store } from './s3-store.ts';
 

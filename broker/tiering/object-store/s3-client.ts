@@ -2,11 +2,11 @@
 import http from 'node:http';
 import https from 'node:https';
 import aws4, { type Credentials } from 'aws4';
-import { totalLength } from '../../../proto/model/buffer-retention.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { isEndpoint, type S3Location } from '../../../proto/model/storage-url.ts';
-import { ObjectStoreError } from '../../../proto/runtime/object-store.ts';
+import { totalLength } from '../../../proto/model/primitives/buffer-retention.ts';
+import { isEndpoint, type S3Location } from '../../config/storage-url.ts';
 import { digest } from './digest.ts';
+import { ObjectStoreError } from './object-store.ts';
 
 export type Environment = Readonly<Record<string, string | undefined>>;
 

@@ -1,6 +1,6 @@
 /** An object store on any service with S3's API and conditional writes. */
 import { randomUUID } from 'node:crypto';
-import { isObjectKey, type S3Location } from '../../../proto/model/storage-url.ts';
+import { isObjectKey, type S3Location } from '../../config/storage-url.ts';
 import {
   type GetOptions,
   type ListedObject,
@@ -8,7 +8,7 @@ import {
   ObjectStoreError,
   type PutOptions,
   type StoredObject,
-} from '../../../proto/runtime/object-store.ts';
+} from './object-store.ts';
 import type { S3Client, S3Request, S3Response } from './s3-client.ts';
 
 const hints: Readonly<Record<number, string>> = {

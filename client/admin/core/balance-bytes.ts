@@ -7,8 +7,8 @@
  * was just balanced is then left alone.
  */
 
-import { binarySearch } from '../../../proto/model/binary-search.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
+import { binarySearch } from '../../../proto/model/primitives/binary-search.ts';
 import { mayMove } from './balance-replicas.ts';
 import { assignReplicas, type Layout, type PartitionDraft, type TopicDraft } from './layout.ts';
 

@@ -3,9 +3,9 @@ import {
   deadLetterHeaderPrefix,
   deadLetterKey,
   redriveGroupSuffix,
-} from '../../../proto/model/delivery.ts';
+} from '../../../proto/model/coordination/delivery.ts';
 import type { PartitionRef, TopicPartition } from '../../../proto/model/ids.ts';
-import type { QueueSettings } from '../../../proto/model/queue-settings.ts';
+import type { QueueSettings } from '../../../proto/model/settings/queue-settings.ts';
 import { throwIfAborted } from '../../../proto/runtime/abort.ts';
 import type { RequestOptions } from '../../context/admin-calls.ts';
 import type { ClientContext } from '../../context/client-context.ts';

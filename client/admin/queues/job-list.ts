@@ -3,7 +3,7 @@ import {
   type ListJobsResponse,
   queueService,
 } from '../../../proto/generated/highwater/v1/queue.ts';
-import { jobPageLimits, listedContent } from '../../../proto/model/delivery.ts';
+import { jobPageLimits, listedContent } from '../../../proto/model/coordination/delivery.ts';
 import { partitionNumber, type TopicPartition } from '../../../proto/model/ids.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { RequestOptions } from '../../context/admin-calls.ts';

@@ -4,7 +4,10 @@ import {
   queueService,
 } from '../../../proto/generated/highwater/v1/queue.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type QueueSettings, readQueueSettings } from '../../../proto/model/queue-settings.ts';
+import {
+  type QueueSettings,
+  readQueueSettings,
+} from '../../../proto/model/settings/queue-settings.ts';
 import { Semaphore } from '../../../proto/runtime/concurrency.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import type { RequestOptions } from '../../context/admin-calls.ts';

@@ -4,9 +4,13 @@ import {
   maxQueueAttempts,
   type QueueSettingName,
   type QueueSettingValue,
-} from '../../../proto/model/queue-settings.ts';
-import type { SettingInput } from '../../../proto/model/topic-config.ts';
-import { type Duration, encodeSetting, type QuantityFor } from '../../../proto/model/units.ts';
+} from '../../../proto/model/settings/queue-settings.ts';
+import type { SettingInput } from '../../../proto/model/settings/topic-config.ts';
+import {
+  type Duration,
+  encodeSetting,
+  type QuantityFor,
+} from '../../../proto/model/settings/units.ts';
 import {
   type DeadLetterTopic,
   deadLetterNameOf,

@@ -3,7 +3,7 @@
  * other queues skip it. Each transaction commits some copies together with the record of which letters
  * are settled, so an interrupted call can be repeated without creating duplicates.
  */
-import { toRedriveHeaders } from '../../../proto/model/delivery.ts';
+import { toRedriveHeaders } from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';

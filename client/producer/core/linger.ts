@@ -8,7 +8,7 @@
  * One idle leader is no reason to send early. With sticky partitioning there always is one, and
  * each small request costs every replica a write and several frames, which delays later records.
  */
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 
 /** What is in flight to one leader, and what is ready to be sent to it. */
 interface LeaderLoad {

@@ -17,7 +17,7 @@ import {
   HighwaterError,
   isUnknownTopicOrPartition,
 } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import type { CompressionCodec } from '../../../proto/records/compression/codec.ts';
 import { type BatchPlan, ProducerBatch, type Splittable, splitBatch } from './producer-batch.ts';

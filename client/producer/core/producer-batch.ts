@@ -8,9 +8,9 @@
  */
 
 import type { Acks } from '../../../proto/model/acks.ts';
+import type { LockGuard } from '../../../proto/model/coordination/locks.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import type { LockGuard } from '../../../proto/model/locks.ts';
 import type { Offset } from '../../../proto/model/offset.ts';
 import { BatchBuilder } from '../../../proto/records/batch-builder.ts';
 import { readBatchHeader, withCrc } from '../../../proto/records/batch-header.ts';

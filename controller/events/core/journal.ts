@@ -2,8 +2,8 @@
  * The in-memory storage of the event journal. It is limited in bytes and evicts the oldest events
  * first. A slow reader can detect that from a gap in the sequence numbers.
  */
-import { isSummarySubject } from '../../../proto/console/event-subjects.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { isSummarySubject } from '../../../proto/model/cluster/event-subjects.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type Revision, revision } from '../../../proto/model/offset.ts';
 import type { EventDraft } from '../../state/core/decision.ts';
 

@@ -2,7 +2,7 @@
  * Collapses events that affect many partitions in one change, for the same reason, into one
  * summary. Thousands of them would otherwise flood the log and evict the rest of the journal.
  */
-import { summarySubject } from '../../../proto/console/event-subjects.ts';
+import { summarySubject } from '../../../proto/model/cluster/event-subjects.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
 import type { EventDraft } from '../../state/core/decision.ts';
 

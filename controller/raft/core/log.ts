@@ -1,7 +1,7 @@
 /** The Raft log and its entries. */
 
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
 import type { Voter } from './voter.ts';
 

@@ -3,8 +3,8 @@
  * outlives its step, so handlers can mutate it while `step` as a whole stays pure.
  */
 import { invariant } from '../../../proto/model/invariant.ts';
+import { reconnectMs } from '../../../proto/model/network/round-trip.ts';
 import { type LogIndex, logIndex, type Term } from '../../../proto/model/offset.ts';
-import { reconnectMs } from '../../../proto/model/round-trip.ts';
 import type { Effect, RaftEvent } from './effects.ts';
 import { type DiskSlack, type Input, type RequestId } from './inputs.ts';
 import type { EntryBody } from './log.ts';

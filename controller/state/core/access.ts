@@ -7,10 +7,10 @@ import {
   parseAcl,
   type UncheckedAcl,
   validatePrincipal,
-} from '../../../proto/model/acls.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { hasLimits, type Quota, type QuotaLimits } from '../../../proto/model/quotas.ts';
-import { type UserCredential, validateUser } from '../../../proto/model/users.ts';
+} from '../../../proto/model/access/acls.ts';
+import { type UserCredential, validateUser } from '../../../proto/model/access/users.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { hasLimits, type Quota, type QuotaLimits } from '../../../proto/model/limits/quotas.ts';
 import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
 
 /** Adds and removes ACLs in one change, and counts those that made a difference. */

@@ -1,7 +1,7 @@
 /** Cluster-wide decisions: producer ID blocks, the feature level and the voter set. */
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record, type Voter } from '../../../proto/metadata/records.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import { type NodeId, type ProducerId, producerId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 import { registeredBroker } from './brokers/heartbeat.ts';

@@ -15,10 +15,10 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../proto/metadata/records.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
+import type { EventKind } from '../../../proto/model/cluster/events.ts';
 import type { ErrorCode, ErrorDetails } from '../../../proto/model/errors.ts';
-import type { EventKind } from '../../../proto/model/events.ts';
 import type { PartitionNumber } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { revision } from '../../../proto/model/offset.ts';
 
 /** The records to commit, possibly none, and the response to send afterwards. */

@@ -1,8 +1,12 @@
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
-import { anonymousName, settingsCharge } from '../../../proto/model/client-state.ts';
-import { groupSettings } from '../../../proto/model/group-settings.ts';
-import { findSetting, formatSettingError, validateSetting } from '../../../proto/model/setting.ts';
+import { anonymousName, settingsCharge } from '../../../proto/model/limits/client-state.ts';
+import { groupSettings } from '../../../proto/model/settings/group-settings.ts';
+import {
+  findSetting,
+  formatSettingError,
+  validateSetting,
+} from '../../../proto/model/settings/setting.ts';
 import { decided, type Outcome } from './decision.ts';
 import {
   checkSettingsQuota,

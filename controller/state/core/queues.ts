@@ -8,19 +8,19 @@ import {
 } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { isSystemTopic } from '../../../proto/metadata/topic-name.ts';
+import { anonymousName, settingsCharge } from '../../../proto/model/limits/client-state.ts';
 import {
   deadLetterCreationSetting,
   deadLetterPrefixSetting,
-} from '../../../proto/model/broker-settings.ts';
-import { anonymousName, settingsCharge } from '../../../proto/model/client-state.ts';
+} from '../../../proto/model/settings/broker-settings.ts';
 import {
   defaultQueueSettings,
   type QueueSettings,
   queueSettings,
   readQueueSettings,
   validateQueueSetting,
-} from '../../../proto/model/queue-settings.ts';
-import { formatSettingError } from '../../../proto/model/setting.ts';
+} from '../../../proto/model/settings/queue-settings.ts';
+import { formatSettingError } from '../../../proto/model/settings/setting.ts';
 import { decided, type Outcome, type Rejection, rejected } from './decision.ts';
 import {
   checkSettingsQuota,

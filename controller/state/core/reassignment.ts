@@ -25,8 +25,8 @@ import { countMachines, mayHostReplica } from '../../../proto/metadata/machines.
 import { rackPairs } from '../../../proto/metadata/racks.ts';
 import type { MetadataRecord, PartitionState } from '../../../proto/metadata/records.ts';
 import { type NodeId, type PartitionNumber, sameMembers } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { explicitTopicSetting } from '../../../proto/model/topic-settings.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { explicitTopicSetting } from '../../../proto/model/settings/topic-settings.ts';
 import {
   type Decided,
   decided,

@@ -2,15 +2,15 @@
 
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { settingsPool } from '../../../proto/metadata/state-pool.ts';
-import type { StateCharge } from '../../../proto/model/client-state.ts';
+import type { StateCharge } from '../../../proto/model/limits/client-state.ts';
 import {
   findSetting,
   formatSettingError,
   listItems,
   normalizeSettings,
   type SettingDefinition,
-} from '../../../proto/model/setting.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+} from '../../../proto/model/settings/setting.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 import { type Rejection, rejected } from './decision.ts';
 
 /** The fields are documented on `AlterTopicRequest`. */

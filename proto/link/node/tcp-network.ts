@@ -12,8 +12,8 @@ import { X509Certificate } from 'node:crypto';
 import net from 'node:net';
 import tls from 'node:tls';
 import { HighwaterError } from '../../model/errors.ts';
-import { formatHostPort, isIpAddress } from '../../model/host-port.ts';
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
+import { formatHostPort, isIpAddress } from '../../model/network/host-port.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { PeerAddress } from '../../runtime/link.ts';
 import type { Logger } from '../../runtime/logger.ts';
@@ -48,7 +48,7 @@ export interface TcpNetworkOptions {
   readonly isSharedWithClients?: boolean;
   /** Unless this is empty, a peer certificate must have one of these names. */
   readonly peerNames?: readonly string[];
-  /** Overrides the defaults in proto/model/limits.ts. */
+  /** Overrides the defaults in proto/model/limits/limits.ts. */
   readonly connectionLimits?: Pick<ConnectionLimits, 'maxConnections' | 'maxConnectionsPerAddress'>;
 }
 

@@ -3,7 +3,7 @@
  * demand. A missing one fails with UNSUPPORTED_COMPRESSION and names the package to install.
  */
 import { HighwaterError } from '../../model/errors.ts';
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
 import { type BatchError, batchError } from '../batch-error.ts';
 import {
   type CompressionId,

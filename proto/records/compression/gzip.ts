@@ -1,5 +1,5 @@
 import { gunzipSync, gzipSync, type ZlibOptions } from 'node:zlib';
-import { freeBuffer } from '../../model/buffer-retention.ts';
+import { freeBuffer } from '../../model/primitives/buffer-retention.ts';
 import type { BatchError } from '../batch-error.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
 

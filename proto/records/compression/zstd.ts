@@ -1,8 +1,8 @@
 /** Zstandard, from Node's zlib. */
 
 import { zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { freeBuffer } from '../../model/buffer-retention.ts';
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
+import { freeBuffer } from '../../model/primitives/buffer-retention.ts';
 import { type BatchError, batchError } from '../batch-error.ts';
 import { type CompressionCodec, tooLarge } from './codec.ts';
 import { decompressWithZlib } from './gzip.ts';

@@ -12,8 +12,8 @@
  */
 
 import { HighwaterError } from '../../model/errors.ts';
-import type { LimitUsage } from '../../model/limit-usage.ts';
-import { limits } from '../../model/limits.ts';
+import type { LimitUsage } from '../../model/limits/limit-usage.ts';
+import { limits } from '../../model/limits/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import type { Logger } from '../../runtime/logger.ts';
 import { type BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';

@@ -8,7 +8,7 @@ import {
 } from '@grpc/grpc-js';
 import { HighwaterError } from '../../model/errors.ts';
 import type { InvariantViolation } from '../../model/invariant.ts';
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
 import { DnsResolver } from '../../runtime/node/dns-resolver.ts';

@@ -5,7 +5,7 @@
  * large one costs memory, and on a slow link it queues pings and heartbeats behind data. So while
  * bulk data arrives, a ping measures the round trip and the bytes that arrive during it.
  */
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
 import { type Clock, DeadlineTimer } from '../../runtime/clock.ts';
 import type { BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 

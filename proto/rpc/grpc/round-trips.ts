@@ -1,5 +1,5 @@
 /** The round trips to the servers that a connector is connected to, measured with HTTP/2 pings. */
-import { maxRoundTripMs, RoundTripEstimate } from '../../model/round-trip.ts';
+import { maxRoundTripMs, RoundTripEstimate } from '../../model/network/round-trip.ts';
 import type { Clock } from '../../runtime/clock.ts';
 
 /** Few, because an idle connection pings only every ten seconds. */

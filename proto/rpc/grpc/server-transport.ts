@@ -3,9 +3,9 @@
  * backpressure, and charges buffered requests and responses to the server's memory budgets.
  */
 import { Metadata, type ServerInterceptingCallInterface } from '@grpc/grpc-js';
-import { totalLength } from '../../model/buffer-retention.ts';
 import { HighwaterError } from '../../model/errors.ts';
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
+import { totalLength } from '../../model/primitives/buffer-retention.ts';
 import type { BudgetAccount, MemoryBudget } from '../../runtime/memory-budget.ts';
 import { formatSubject } from '../../runtime/node/tls.ts';
 import type { RpcBytes } from '../../runtime/rpc.ts';

@@ -11,8 +11,8 @@ import {
   setLogVerbosity,
 } from '@grpc/grpc-js';
 import { type InvariantViolation, invariant } from '../../model/invariant.ts';
-import type { LimitUsage } from '../../model/limit-usage.ts';
-import { limits } from '../../model/limits.ts';
+import type { LimitUsage } from '../../model/limits/limit-usage.ts';
+import { limits } from '../../model/limits/limits.ts';
 import type { Clock } from '../../runtime/clock.ts';
 import { type Logger, silentLogger } from '../../runtime/logger.ts';
 import { MemoryBudget } from '../../runtime/memory-budget.ts';
@@ -66,7 +66,7 @@ export interface GrpcServerOptions {
   readonly onInvariantViolation?: (violation: InvariantViolation) => void;
 }
 
-/** Overrides for the defaults in proto/model/limits.ts. Connections have no default limit. */
+/** Overrides for the defaults in proto/model/limits/limits.ts. Connections have no default limit. */
 export interface GrpcServerLimits {
   readonly maxConnections?: number;
   readonly maxConnectionsPerAddress?: number;

@@ -6,7 +6,7 @@
 import { createRequire } from 'node:module';
 import type * as ProtoLoader from '@grpc/proto-loader';
 import { invariant } from '../../model/invariant.ts';
-import { limits } from '../../model/limits.ts';
+import { limits } from '../../model/limits/limits.ts';
 import { decodeMessage } from '../../protobuf/codec-runtime.ts';
 import { packagePath } from '../../runtime/node/package-files.ts';
 import type { UnaryMethod } from '../../runtime/rpc.ts';

@@ -10,9 +10,9 @@
  * - One principal may fill a listener, but then loses a connection to each principal that has fewer.
  *   Without authentication, each address counts as a principal.
  */
-import { anonymousName } from '../../model/client-state.ts';
-import type { LimitUsage } from '../../model/limit-usage.ts';
-import { limits } from '../../model/limits.ts';
+import { anonymousName } from '../../model/limits/client-state.ts';
+import type { LimitUsage } from '../../model/limits/limit-usage.ts';
+import { limits } from '../../model/limits/limits.ts';
 import type { Clock, Timer } from '../clock.ts';
 import type { Logger } from '../logger.ts';
 import { RateLimitedLogger } from '../rate-limited-logger.ts';

@@ -6,7 +6,7 @@
 import { openSync, readSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
-import { Queue } from '../../model/queue.ts';
+import { Queue } from '../../model/primitives/queue.ts';
 import { bindActivity, endCharge } from '../activity.ts';
 import type { Clock, Timer } from '../clock.ts';
 

@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type ConnectionOptions, connect as connectTls, TLSSocket } from 'node:tls';
-import { totalLength } from '../../model/buffer-retention.ts';
-import { type Address, isIpAddress } from '../../model/host-port.ts';
+import { type Address, isIpAddress } from '../../model/network/host-port.ts';
+import { totalLength } from '../../model/primitives/buffer-retention.ts';
 import type { ByteSocket, SocketHandlers } from '../socket.ts';
 import { formatRemoteAddress, formatSubject } from './tls.ts';
 

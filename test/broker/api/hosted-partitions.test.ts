@@ -5,7 +5,7 @@ import { produceService } from '../../../proto/generated/highwater/v1/produce.ts
 import { emptyImage } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { nodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import type { MemoryRpcFixture } from '../../support/rpc/memory-rpc-fixture.ts';
 import { apiFixture, singlePartition } from './api-fixture.ts';

@@ -4,7 +4,7 @@ import { emptyCatalog } from '../../../broker/backup/core/catalog.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
 import { OffsetCopy, ProgressCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 

@@ -7,7 +7,7 @@ import { serveMethod } from '../../../proto/link/calls.ts';
 import { controlMethods } from '../../../proto/link/methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { silentLogger as logger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { createMembership } from './membership-fixture.ts';

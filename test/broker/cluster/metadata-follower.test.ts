@@ -4,7 +4,7 @@ import { MetadataFrame } from '../../../proto/generated/highwater/peer/v1/metada
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { encodeRecords, type MetadataRecord, record } from '../../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import { producerId } from '../../../proto/model/ids.ts';
 import type { LinkStream } from '../../../proto/runtime/link.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';

@@ -4,7 +4,7 @@ import { RegisterBrokerRequest } from '../../../proto/generated/highwater/peer/v
 import { envelopeBytes } from '../../../proto/link/request-envelope.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
 import { fourBrokers } from '../../controller/state/decision-world.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';

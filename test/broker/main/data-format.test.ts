@@ -9,10 +9,10 @@ import {
   directoryFormat,
   newestDirectoryFormat,
 } from '../../../broker/storage/data-directory.ts';
+import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import { bucketFormat, encodeManifest } from '../../../broker/tiering/bucket-format.ts';
 import { DirectoryStore } from '../../../broker/tiering/object-store/directory-store.ts';
 import { Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
-import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { startCluster } from '../../../tools/testing/cluster.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { runHighwater } from '../../support/backup-commands.ts';

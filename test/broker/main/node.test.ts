@@ -6,11 +6,11 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vit
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { DataDirectory } from '../../../broker/storage/data-directory.ts';
+import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import type { WireNetwork } from '../../../proto/link/wire.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';

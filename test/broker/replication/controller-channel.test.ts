@@ -14,7 +14,7 @@ import { controlMethods } from '../../../proto/link/methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { brokerEpoch, leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';

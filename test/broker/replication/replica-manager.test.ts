@@ -7,9 +7,9 @@ import { recoveryRevisionJump } from '../../../proto/metadata/quorum-recovery.ts
 import { record } from '../../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
-import { allBrokers } from '../../../proto/model/broker-settings.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch, revision } from '../../../proto/model/offset.ts';
+import { allBrokers } from '../../../proto/model/settings/broker-settings.ts';
 import { readBatchHeader } from '../../../proto/records/batch-header.ts';
 import {
   after,

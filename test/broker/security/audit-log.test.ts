@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 

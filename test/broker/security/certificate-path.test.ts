@@ -6,8 +6,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import tls from 'node:tls';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { createNodeConfig } from '../../../broker/config/node-settings.ts';
 import { openCertificates } from '../../../broker/security/certificates.ts';
-import { createNodeConfig } from '../../../proto/model/node-settings.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { type LogLine, recordingLogger } from '../../proto/link/link-world.ts';
 

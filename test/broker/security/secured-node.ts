@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { startNode } from '../../../broker/main/node.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { connect } from '../../../client/connect.ts';
-import type { Acl } from '../../../proto/model/acls.ts';
+import type { Acl } from '../../../proto/model/access/acls.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { startConsole } from '../../../tools/console/server/start-console.ts';

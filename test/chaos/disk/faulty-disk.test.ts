@@ -1,8 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import type { FileSystem } from '../../../proto/runtime/file-system.ts';
+import type { FileSystem } from '../../../broker/storage/disk/file-system.ts';
 import { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
-import { errnoOf, fileSystemConformance } from '../../proto/runtime/file-system.conformance.ts';
+import {
+  errnoOf,
+  fileSystemConformance,
+} from '../../broker/storage/disk/file-system.conformance.ts';
 import { keyValueConformance, putOf, textOf } from '../../proto/runtime/key-value.conformance.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import {

@@ -5,14 +5,14 @@
  * polls, so they persist across restarts. A second file counts the affected operations.
  */
 import { appendFileSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { HighwaterError } from '../../../proto/model/errors.ts';
 import {
   type DirectoryLock,
   type FileHandle,
   type FileStat,
   type FileSystem,
   FileSystemError,
-} from '../../../proto/runtime/file-system.ts';
+} from '../../../broker/storage/disk/file-system.ts';
+import { HighwaterError } from '../../../proto/model/errors.ts';
 import type {
   KeyRange,
   KeyValueChange,

@@ -6,7 +6,7 @@ import {
   type ReceiveRequest,
   type ReceiveResponse,
 } from '../../../proto/generated/highwater/v1/delivery.ts';
-import { deliverAtHeader } from '../../../proto/model/delivery.ts';
+import { deliverAtHeader } from '../../../proto/model/coordination/delivery.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../proto/runtime/node/node-random.ts';

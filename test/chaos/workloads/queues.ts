@@ -3,7 +3,7 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ReadRecord } from '../../../client/index.ts';
-import { deadLetterHeaderPrefix } from '../../../proto/model/delivery.ts';
+import { deadLetterHeaderPrefix } from '../../../proto/model/coordination/delivery.ts';
 import { wasClockAhead } from '../faults/clock-faults.ts';
 import {
   bundleClient,

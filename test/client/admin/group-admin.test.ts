@@ -2,7 +2,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import type { GroupReset } from '../../../client/admin/group-admin.ts';
 import { connect } from '../../../client/connect.ts';
 import { groupService } from '../../../proto/generated/highwater/v1/group.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { startCluster } from '../../../tools/testing/cluster.ts';

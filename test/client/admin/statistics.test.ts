@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { createNodeConfig } from '../../../proto/model/node-settings.ts';
+import { createNodeConfig } from '../../../broker/config/node-settings.ts';
 import { valuesOf } from '../support/records.ts';
 import { simulatedNodes } from '../support/simulated-nodes.ts';
 

@@ -10,8 +10,8 @@ import { OwnedPartition } from '../../../client/consumer/owned-partition.ts';
 import type { Delivery } from '../../../client/consumer/record-source.ts';
 import { EventLoopGuard } from '../../../client/reader/event-loop-guard.ts';
 import type { ReadRecord } from '../../../client/records/read-record.ts';
-import { retainedBytes } from '../../../proto/model/buffer-retention.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
+import { retainedBytes } from '../../../proto/model/primitives/buffer-retention.ts';
 import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { orders } from '../support/orders-cluster.ts';
 

@@ -4,7 +4,7 @@ import type { ProducerRetry } from '../../../client/index.ts';
 import { maxLingerMs } from '../../../client/producer/core/linger.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { FakeCluster, type FakeTopic } from '../support/fake-cluster.ts';
 import { ordersCluster } from '../support/orders-cluster.ts';
 import { rejection } from '../support/rejection.ts';

@@ -22,7 +22,7 @@ import {
   producerId,
   topicId,
 } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import {
   brokerEpoch,
   type Offset,

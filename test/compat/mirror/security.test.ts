@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import kafkajs from 'kafkajs';
 import { expect, it, onTestFinished, type TestContext } from 'vitest';
 import type { Client } from '../../../client/index.ts';
-import { type Acl, aclKey } from '../../../proto/model/acls.ts';
+import { type Acl, aclKey } from '../../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { packagePath } from '../../../proto/runtime/node/package-files.ts';
 import { freePorts } from '../../../tools/testing/free-ports.ts';

@@ -8,7 +8,7 @@ import { MetadataStateMachine } from '../../../controller/state/metadata-state-m
 import type { History } from '../../../proto/metadata/history.ts';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { type NodeId, topicId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';
 import { state, uuid } from '../../proto/metadata/metadata-builders.ts';

@@ -3,7 +3,7 @@ import { VoterChanges } from '../../../controller/api/voter-changes.ts';
 import { DecisionQueue } from '../../../controller/state/decision-queue.ts';
 import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
 import { loneController } from '../lone-controller.ts';

@@ -6,7 +6,7 @@ import type { QuorumTransport } from '../../../controller/raft/transport.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
 import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { StateMachineDriver } from '../../../controller/raft/state-machine.ts';
 import { snapshotSizes } from '../../../controller/raft/timing.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
-import { runToEnd } from '../../../proto/model/steps.ts';
+import { runToEnd } from '../../../proto/model/primitives/steps.ts';
 
 /** Applies 100-byte entries to a state of constant size, and returns the snapshot indexes. */
 function snapshotIndexes(stateBytes: number, entries: number, { from = 0, perStep = 1 } = {}) {

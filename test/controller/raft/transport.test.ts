@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { encodeMessage } from '../../../controller/raft/codec.ts';
 import type { Envelope } from '../../../controller/raft/core/messages.ts';
 import { createLinkTransport } from '../../../controller/raft/transport.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
 import { acceptAll, recorder } from '../../proto/link/link-world.ts';
 import { createMemoryWorld } from '../../proto/link/memory-world.ts';

@@ -7,7 +7,7 @@ import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, storageId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { brokerEpoch, revision } from '../../../proto/model/offset.ts';
 import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';

@@ -39,7 +39,7 @@ import {
 } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { replay } from '../../../proto/metadata/replay.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import {
   incarnationId,
   nodeId,

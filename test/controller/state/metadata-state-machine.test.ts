@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { encodeRecords, record } from '../../../proto/metadata/records.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import { loneController } from '../lone-controller.ts';
 
 describe('MetadataStateMachine', () => {

@@ -8,7 +8,7 @@ import { noTopicId } from '../../../broker/api/hosted-partitions.ts';
 import type { Client } from '../../../client/client.ts';
 import { produceService } from '../../../proto/generated/highwater/v1/produce.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { guardLockFor } from '../../../proto/model/topic-state.ts';
+import { guardLockFor } from '../../../proto/model/settings/topic-state.ts';
 import type { RpcChannel, RpcCodec } from '../../../proto/runtime/rpc.ts';
 import { valuesOf } from '../../client/support/records.ts';
 import type { SimCluster } from '../../sim/cluster/sim-cluster.ts';

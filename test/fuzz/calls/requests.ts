@@ -6,11 +6,11 @@
 import type protobuf from 'protobufjs';
 import type { LockGuard, TransactionInfo } from '../../../client/index.ts';
 import { type MetadataImage, topicNamed } from '../../../proto/metadata/image.ts';
-import { leaderRateSetting } from '../../../proto/model/broker-settings.ts';
-import { groupSettings } from '../../../proto/model/group-settings.ts';
-import { queueSettings } from '../../../proto/model/queue-settings.ts';
-import type { SettingDefinition, SettingType } from '../../../proto/model/setting.ts';
-import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import { leaderRateSetting } from '../../../proto/model/settings/broker-settings.ts';
+import { groupSettings } from '../../../proto/model/settings/group-settings.ts';
+import { queueSettings } from '../../../proto/model/settings/queue-settings.ts';
+import type { SettingDefinition, SettingType } from '../../../proto/model/settings/setting.ts';
+import { topicSettings } from '../../../proto/model/settings/topic-settings.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { mutate } from '../mutate.ts';
 import { type FuzzRandom, oneOf, several } from '../random.ts';

@@ -3,7 +3,7 @@ import { encodeFrameHead, encodeOpen, frameType } from '../../../proto/link/fram
 import { encodeHello } from '../../../proto/link/hello.ts';
 import { controlMethods } from '../../../proto/link/methods.ts';
 import { encodeEnvelope, envelopeKind } from '../../../proto/link/request-envelope.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import { linkStreamKinds } from '../../../proto/runtime/link.ts';
 import { mutate } from '../mutate.ts';

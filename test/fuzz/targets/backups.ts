@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { joinSections, splitSections } from '../../../broker/backup/copy-format.ts';
+import { parseStorageUrl } from '../../../broker/config/storage-url.ts';
 import { parseListing } from '../../../broker/tiering/object-store/s3-store.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { parseStorageUrl } from '../../../proto/model/storage-url.ts';
 import type { FuzzTarget } from '../runner.ts';
 
 /** The checksummed envelope of a backup's objects. The `messages` target covers their contents. */

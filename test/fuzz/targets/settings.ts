@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { parseNodeConfig } from '../../../proto/model/node-settings.ts';
+import { parseNodeConfig } from '../../../broker/config/node-settings.ts';
 import {
   effectiveSemiSyncReplicas,
   readTopicSettings,
   validateTopicSetting,
-} from '../../../proto/model/topic-settings.ts';
-import { parseQuantity } from '../../../proto/model/units.ts';
+} from '../../../proto/model/settings/topic-settings.ts';
+import { parseQuantity } from '../../../proto/model/settings/units.ts';
 import { parsePosition } from '../../../tools/shared/command-line/arguments.ts';
 import { parseProfiles } from '../../../tools/shared/command-line/profiles.ts';
 import type { FuzzTarget } from '../runner.ts';

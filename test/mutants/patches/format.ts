@@ -32,7 +32,11 @@ export const formatMutants: readonly Mutant[] = [
     rule: 'S63',
     breaks: 'A message is stored although its decoder refuses it.',
     patches: [
-      { file: 'proto/model/stored.ts', find: 'if (problem === undefined)', replace: 'if (true)' },
+      {
+        file: 'proto/model/primitives/stored.ts',
+        find: 'if (problem === undefined)',
+        replace: 'if (true)',
+      },
     ],
   },
   {

@@ -59,7 +59,7 @@ export const mirrorMutants: readonly Mutant[] = [
     breaks: 'Retention deletes records that the source still has.',
     patches: [
       {
-        file: 'proto/model/topic-settings.ts',
+        file: 'proto/model/settings/topic-settings.ts',
         find: "topicState(read('guard.lock')).kind === 'mirroring'",
         replace: 'false',
       },

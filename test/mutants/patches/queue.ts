@@ -121,7 +121,7 @@ export const queueMutants: readonly Mutant[] = [
     breaks: 'The record of settled dead letters expires like idle offsets.',
     patches: [
       {
-        file: 'proto/model/delivery.ts',
+        file: 'proto/model/coordination/delivery.ts',
         find: 'group.endsWith(redriveGroupSuffix)',
         replace: 'false',
       },

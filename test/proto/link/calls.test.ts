@@ -2,7 +2,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { PeerClient, serveMethod } from '../../../proto/link/calls.ts';
 import { brokerMethods, controlMethods, type PeerMethod } from '../../../proto/link/methods.ts';
 import { acceptRequests } from '../../../proto/link/requests.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld } from './memory-world.ts';
 

@@ -6,7 +6,7 @@ import {
   frameHeadBytes,
   frameType,
 } from '../../../proto/link/frame.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 
 interface Frame {
   readonly type: number;

@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { acceptAll, recorder } from './link-world.ts';
 import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 

@@ -1,7 +1,7 @@
 /** The transport-independent fixture for peer link tests. */
 
 import type { LinkTimings } from '../../../proto/link/timings.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import { clusterId, incarnationId, nodeId, storageId } from '../../../proto/model/ids.ts';
 import type {
   LinkAcceptor,

@@ -12,7 +12,7 @@ import {
 } from '../../../proto/link/requests.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { silentLogger } from '../../../proto/runtime/logger.ts';
 import { createMemoryWorld, type MemoryWorld } from './memory-world.ts';
 

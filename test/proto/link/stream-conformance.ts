@@ -1,7 +1,7 @@
 /** Framing and flow control tests that run against every peer link transport. */
 import { randomBytes } from 'node:crypto';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { acceptAll, type LinkWorld, recorder } from './link-world.ts';
 
 const MiB = 1024 * 1024;

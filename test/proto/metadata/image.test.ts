@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { emptyImage, topicNamed } from '../../../proto/metadata/image.ts';
 import { normalizeTopicName } from '../../../proto/metadata/topic-name.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 
 describe('topic lookup by name', () => {
   it('skips the lookup for a name longer than the limit', () => {

@@ -5,7 +5,7 @@ import type {
 import { emptyImage, type MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replay } from '../../../proto/metadata/replay.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import {
   clusterId,
   incarnationId,

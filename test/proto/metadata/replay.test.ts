@@ -5,7 +5,7 @@ import { encodeRecords, record } from '../../../proto/metadata/records.ts';
 import { incompatibilityReason, replay, replaySnapshot } from '../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { nodeId, partitionNumber, producerId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { brokerEpoch, leaderEpoch, partitionEpoch, revision } from '../../../proto/model/offset.ts';
 import { decodeRecords } from '../../support/decode-records.ts';
 import {

@@ -14,7 +14,7 @@ import {
   PlainRecord,
   ProduceRequest,
 } from '../../../proto/generated/highwater/v1/produce.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { healthCheck } from '../../../proto/rpc/grpc/health.ts';
 
 /** Tags of the fields used here: number × 8 + wire type. */

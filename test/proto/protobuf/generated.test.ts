@@ -21,7 +21,7 @@ import {
   ProduceRequest,
 } from '../../../proto/generated/highwater/v1/produce.ts';
 import { nodeId, partitionNumber, topicId } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../proto/model/offset.ts';
 import { Writer, withRequestLimits } from '../../../proto/protobuf/codec-runtime.ts';
 import { generate } from '../../../tools/build/codegen/generate.ts';

@@ -1,6 +1,6 @@
 import { gzipSync } from 'node:zlib';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { BatchBuilder, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { layout } from '../../../proto/records/batch-layout.ts';
 import {

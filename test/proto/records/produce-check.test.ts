@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { attributeBits, layout, minRecordBytes } from '../../../proto/records/batch-layout.ts';
 import { crc32c } from '../../../proto/records/crc32c.ts';
 import { checkProducedBatch } from '../../../proto/records/produce-check.ts';

@@ -1,6 +1,6 @@
 /** Sample records, and helpers that encode and decode them with Highwater's codec. */
 import { expect } from 'vitest';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { BatchBuilder, type BatchSeal, unsequenced } from '../../../proto/records/batch-builder.ts';
 import { type BatchError, batchError } from '../../../proto/records/batch-error.ts';
 import { nextBatch } from '../../../proto/records/batch-header.ts';

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import type { RpcCallContext } from '../../../proto/runtime/rpc.ts';
 import { chat, echo, unknownMethod } from './raw-methods.ts';
 import { failure, openChat, type RpcFixture, rejection, text, timeoutMs } from './rpc-fixture.ts';

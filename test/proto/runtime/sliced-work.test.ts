@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Steps } from '../../../proto/model/steps.ts';
+import type { Steps } from '../../../proto/model/primitives/steps.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';
 import { runSteps, slicedJob } from '../../../proto/runtime/sliced-work.ts';

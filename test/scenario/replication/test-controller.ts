@@ -35,7 +35,7 @@ import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import type { HostedPartition, MetadataImage } from '../../../proto/metadata/image.ts';
 import { record } from '../../../proto/metadata/records.ts';
 import { replay } from '../../../proto/metadata/replay.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import {
   incarnationId,
   type NodeId,

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Point } from '../../../broker/backup/core/recovery-point.ts';
 import type { Client } from '../../../client/client.ts';
-import { redriveHeaders } from '../../../proto/model/delivery.ts';
+import { redriveHeaders } from '../../../proto/model/coordination/delivery.ts';
 import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../world.ts';
 import { readTicks, readValues } from './disaster.ts';

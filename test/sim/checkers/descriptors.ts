@@ -1,5 +1,5 @@
 /** Checks a node's use of segment files against its budget of file descriptors (rule B5.15). */
-import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
+import type { FileHandle, FileSystem } from '../../../broker/storage/disk/file-system.ts';
 import type { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 import type { World } from '../world.ts';
 

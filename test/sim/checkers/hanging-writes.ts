@@ -5,9 +5,9 @@
 import { participantPartition } from '../../../broker/coordinator/transaction/participant-host.ts';
 import { decodeTransactionRecord } from '../../../broker/coordinator/transaction/record-codec.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
-import { groupSubject } from '../../../proto/console/event-subjects.ts';
 import type { ReportHangingTransactionRequest } from '../../../proto/generated/highwater/peer/v1/control.ts';
 import { transactionsTopic } from '../../../proto/metadata/topic-name.ts';
+import { groupSubject } from '../../../proto/model/cluster/event-subjects.ts';
 import type { BatchHeader } from '../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../proto/records/open-batch.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';

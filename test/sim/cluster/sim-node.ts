@@ -1,11 +1,11 @@
 /** A virtual node as the simulator uses it, with a trace, coverage counters and further faults. */
 
+import type { NodeConfig } from '../../../broker/config/node-settings.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import type { PartitionDriver } from '../../../broker/replication/partition-driver.ts';
+import { FileSystemError } from '../../../broker/storage/disk/file-system.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
-import { FileSystemError } from '../../../proto/runtime/file-system.ts';
 import type { Logger } from '../../../proto/runtime/logger.ts';
 import { startConsole } from '../../../tools/console/server/start-console.ts';
 import type { FileOperation } from '../../../tools/testing/virtual/disk-faults.ts';

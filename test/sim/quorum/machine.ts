@@ -5,7 +5,7 @@
 
 import { createLinkEndpoint } from '../../../proto/link/link-endpoint.ts';
 import type { LinkTimings } from '../../../proto/link/timings.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import { clusterId, incarnationId, type NodeId, type StorageId } from '../../../proto/model/ids.ts';
 import type { KeyValueOpener } from '../../../proto/runtime/key-value.ts';
 import type { LinkEndpoint } from '../../../proto/runtime/link.ts';

@@ -4,7 +4,7 @@ import type { RestoreOptions } from '../../../broker/backup/restore.ts';
 import { takeOverBucket } from '../../../broker/backup/takeover.ts';
 import type { Client } from '../../../client/client.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
-import type { TopicConfig } from '../../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../../proto/model/settings/topic-config.ts';
 import {
   connectWhenUp,
   destroy,

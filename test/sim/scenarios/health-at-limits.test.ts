@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isOverStateQuota } from '../../../proto/model/client-state.ts';
+import { isOverStateQuota } from '../../../proto/model/limits/client-state.ts';
 import { namesInPartition } from '../../support/state-pools.ts';
 import { createScraper } from './setup.ts';
 import { startWithQuota, writers } from './state-quotas.ts';

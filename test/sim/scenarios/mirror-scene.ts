@@ -1,7 +1,7 @@
 /** Two simulated clusters on one clock, and mirrors between them. */
 import { ok } from 'node:assert/strict';
 import type { Client } from '../../../client/client.ts';
-import type { TopicConfig } from '../../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../../proto/model/settings/topic-config.ts';
 import { Clusters, type ClustersOptions } from '../../../tools/mirror/clusters.ts';
 import { Mirror, type MirrorOptions } from '../../../tools/mirror/mirror.ts';
 import { inspect, partitionsOf } from '../../../tools/mirror/promotion.ts';

@@ -2,7 +2,7 @@
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import { openClient } from '../../../client/client.ts';
 import { offsetDeleteApi } from '../../../proto/kafka/messages/groups.ts';
-import { type Acl, aclKey } from '../../../proto/model/acls.ts';
+import { type Acl, aclKey } from '../../../proto/model/access/acls.ts';
 import { isReceipt, planAcls, receipt } from '../../../tools/mirror/core/acls.ts';
 import { forcePromotion, promote } from '../../../tools/mirror/promotion.ts';
 import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';

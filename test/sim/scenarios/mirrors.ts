@@ -2,7 +2,7 @@
 import { deepStrictEqual, equal, match, ok, rejects } from 'node:assert/strict';
 import { partitionNumber } from '../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
-import type { TopicConfig } from '../../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../../proto/model/settings/topic-config.ts';
 import { forcePromotion, promote } from '../../../tools/mirror/promotion.ts';
 import type { ClusterSwarm } from '../cluster/swarm.ts';
 import { MirrorScene, type Side } from './mirror-scene.ts';

@@ -1,6 +1,6 @@
 /** Scenarios in which our client's workers meet changes of leader, lost responses and crashes. */
 import { deepStrictEqual, ok, strictEqual } from 'node:assert';
-import { reclaimGraceMs } from '../../../proto/model/delivery.ts';
+import { reclaimGraceMs } from '../../../proto/model/coordination/delivery.ts';
 import { partitionNumber, topicId } from '../../../proto/model/ids.ts';
 import { sleep } from '../../../proto/runtime/sleep.ts';
 import { startQueue } from '../../client/queue/queue-cluster.ts';

@@ -10,7 +10,7 @@ import { produceApi } from '../../../proto/kafka/messages/records.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic, locksTopic, transactionsTopic } from '../../../proto/metadata/topic-name.ts';
 import { topicId as asTopicId, partitionNumber } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { leaderEpoch, offset } from '../../../proto/model/offset.ts';
 import { clusterHealthCommand } from '../../../tools/cli/commands/cluster-health.ts';
 import { clusterRepairCoordinatorCommand } from '../../../tools/cli/commands/cluster-repair-coordinator.ts';

@@ -1,12 +1,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it, test } from 'vitest';
+import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import { lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import { MemoryDisk } from '../../../tools/testing/virtual/memory-disk.ts';
 import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
-import { contentOf, fileSystemConformance } from '../../proto/runtime/file-system.conformance.ts';
+import {
+  contentOf,
+  fileSystemConformance,
+} from '../../broker/storage/disk/file-system.conformance.ts';
 import { keyValueConformance, putOf, textOf } from '../../proto/runtime/key-value.conformance.ts';
 import { scratch } from '../../proto/runtime/node/scratch.ts';
 import { LossyFileSystem } from './lossy-file-system.ts';
@@ -74,7 +77,7 @@ describe('LossyFileSystem', () => {
     const { root, dispose } = await scratch();
     const script = `
     const { LossyFileSystem } = await import(${moduleOf('./lossy-file-system.ts')});
-    const { nodeFileSystem } = await import(${moduleOf('../../../proto/runtime/node/node-file-system.ts')});
+    const { nodeFileSystem } = await import(${moduleOf('../../../broker/storage/disk/node-file-system.ts')});
     const file = await new LossyFileSystem(nodeFileSystem()).open(process.argv[1], 'create');
     await file.write([Buffer.from('durable')], 0);
     await file.sync();

@@ -10,7 +10,7 @@ import {
   type FileSystem,
   FileSystemError,
   writeAll,
-} from '../../../proto/runtime/file-system.ts';
+} from '../../../broker/storage/disk/file-system.ts';
 
 /** Wraps the real file system. All users of the files in this process have to share the wrapper. */
 export class LossyFileSystem implements FileSystem {

@@ -1,8 +1,8 @@
 /** `highwater server` on a lossy disk, where killing the process loses all unflushed data. */
 
+import type { NodeConfig } from '../../../broker/config/node-settings.ts';
 import { loadConfig } from '../../../broker/main/config.ts';
 import { createNodeRuntime, type NodeRuntime } from '../../../broker/main/node-runtime.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { serve, serverCommand } from '../../../tools/cli/commands/server.ts';
 import type { Command } from '../../../tools/shared/command-line/command.ts';
 import { runCommandLine } from '../../../tools/shared/command-line/command-line.ts';

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { onTestFinished } from 'vitest';
-import { Queue } from '../../../proto/model/queue.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 
 export interface LongLink {
   readonly port: number;

@@ -1,7 +1,6 @@
 /** An in-memory bucket on virtual time, with every misbehavior that the `ObjectStore` port allows. */
 
 import { createHash } from 'node:crypto';
-import type { Clock } from '../../../proto/runtime/clock.ts';
 import {
   type GetOptions,
   type ListedObject,
@@ -10,7 +9,8 @@ import {
   type ObjectStoreFailure,
   type PutOptions,
   type StoredObject,
-} from '../../../proto/runtime/object-store.ts';
+} from '../../../broker/tiering/object-store/object-store.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 
 export interface BucketRequest {
   readonly kind: 'get' | 'put' | 'remove' | 'list';

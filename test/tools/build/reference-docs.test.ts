@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { logTables } from '../../../broker/storage/log-store.ts';
 import { quorumTables } from '../../../controller/raft/store-rows.ts';
-import { topicSettings } from '../../../proto/model/topic-settings.ts';
+import { topicSettings } from '../../../proto/model/settings/topic-settings.ts';
 import { generatedDocuments } from '../../../tools/build/reference-docs.ts';
 import { readProjectFile } from '../../support/repository.ts';
 

@@ -9,10 +9,10 @@ import {
   asPrincipal,
   formatNamePattern,
   operationsByResourceType,
-} from '../../../proto/model/acls.ts';
-import { usedRatio } from '../../../proto/model/client-state.ts';
+} from '../../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { hasLimits, quotaLimitNames } from '../../../proto/model/quotas.ts';
+import { usedRatio } from '../../../proto/model/limits/client-state.ts';
+import { hasLimits, quotaLimitNames } from '../../../proto/model/limits/quotas.ts';
 import { integerOption, parseInteger } from '../../shared/command-line/arguments.ts';
 import {
   type Command,

@@ -7,8 +7,8 @@ import { describeAge } from '../../../client/admin/backup-admin.ts';
 import type { RecoveryPoint } from '../../../proto/generated/highwater/v1/admin.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ClusterId } from '../../../proto/model/ids.ts';
-import { encodeTopicConfig } from '../../../proto/model/topic-config.ts';
-import { backsUpRecords, readTopicSettings } from '../../../proto/model/topic-settings.ts';
+import { encodeTopicConfig } from '../../../proto/model/settings/topic-config.ts';
+import { backsUpRecords, readTopicSettings } from '../../../proto/model/settings/topic-settings.ts';
 import { durationOption, parseInteger } from '../../shared/command-line/arguments.ts';
 import {
   type Command,

@@ -5,12 +5,14 @@
 
 import { resolve } from 'node:path';
 import { hadRaftState, raftStateLostError } from '../../../broker/cluster/bootstrap-file.ts';
+import { parseAddress } from '../../../broker/config/node-settings.ts';
 import { openMetaStore } from '../../../broker/main/meta-store.ts';
 import {
   checkDirectoryFormat,
   type DirectoryIdentity,
   readIdentity,
 } from '../../../broker/storage/data-directory.ts';
+import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import { type Voter, voterId } from '../../../controller/raft/core/voter.ts';
 import { loadQuorum } from '../../../controller/raft/store.ts';
 import { describeFork } from '../../../controller/state/core/fork.ts';
@@ -22,11 +24,9 @@ import {
 } from '../../../controller/state/quorum-recovery.ts';
 import { describeHistory } from '../../../proto/metadata/history.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { parseAddress } from '../../../proto/model/node-settings.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import {
   type Command,
   type CommandContext,

@@ -2,8 +2,8 @@
 
 import type { BrokerInfo } from '../../../client/admin/cluster-admin.ts';
 import type { RoundTrip } from '../../../client/admin/health.ts';
-import { eventKinds } from '../../../proto/model/events.ts';
-import { featureLevels } from '../../../proto/model/feature-levels.ts';
+import { eventKinds } from '../../../proto/model/cluster/events.ts';
+import { featureLevels } from '../../../proto/model/cluster/feature-levels.ts';
 import {
   choiceOption,
   integerOption,

@@ -4,7 +4,7 @@ import type { GroupInfo, GroupReset, GroupSummaryInfo } from '../../../client/ad
 import { ignoreUnavailable } from '../../../client/admin/statistics.ts';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { groupSettings } from '../../../proto/model/group-settings.ts';
+import { groupSettings } from '../../../proto/model/settings/group-settings.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import {
   integerOption,

@@ -1,6 +1,7 @@
 /** `highwater log dump` and `highwater log verify`: inspect the logs of a stopped node. */
 
 import { resolve } from 'node:path';
+import { nodeFileSystem } from '../../../broker/storage/disk/node-file-system.ts';
 import { type DumpLine, dumpLog } from '../../../broker/storage/inspect/log-dump.ts';
 import { type VerifyReport, verifyLogs } from '../../../broker/storage/inspect/log-verify.ts';
 import {
@@ -17,7 +18,6 @@ import type { TopicIdPartition } from '../../../proto/model/ids.ts';
 import type { RecordCursor } from '../../../proto/records/record-cursor.ts';
 import { dataFile, lmdbKeyValueOpener } from '../../../proto/runtime/node/lmdb-key-value.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
-import { nodeFileSystem } from '../../../proto/runtime/node/node-file-system.ts';
 import {
   type Command,
   type CommandContext,

@@ -3,7 +3,7 @@
 import type { QueueInfo } from '../../../client/admin/queues/queue-admin.ts';
 import { type QueueConfig, toSettingChanges } from '../../../client/admin/queues/queue-config.ts';
 import { ignoreUnavailable } from '../../../client/admin/statistics.ts';
-import { queueSettings } from '../../../proto/model/queue-settings.ts';
+import { queueSettings } from '../../../proto/model/settings/queue-settings.ts';
 import { forEachConcurrent } from '../../../proto/runtime/concurrency.ts';
 import {
   choiceOption,

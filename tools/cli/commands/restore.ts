@@ -8,8 +8,8 @@ import { isRebuilt, type TopicPlan } from '../../../broker/backup/restore-plan.t
 import { hasBackup } from '../../../broker/backup/restore-source.ts';
 import type { Client } from '../../../client/client.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { readTopicSettings, topicSettings } from '../../../proto/model/topic-settings.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+import { readTopicSettings, topicSettings } from '../../../proto/model/settings/topic-settings.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 import {
   type Command,
   type CommandContext,

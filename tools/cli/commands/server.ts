@@ -1,7 +1,9 @@
 /** `highwater server`: runs one node, or a supervisor of several, until it is stopped. */
 
+import { type NodeConfig, nodeFlags } from '../../../broker/config/node-settings.ts';
 import { ConfigError, loadSettings, parseSettings } from '../../../broker/main/config.ts';
 import { checkDataFormat } from '../../../broker/main/data-format.ts';
+import { enableFastChecksums } from '../../../broker/main/fast-checksums.ts';
 import { type RunningNode, startNode } from '../../../broker/main/node.ts';
 import {
   createNodeRuntime,
@@ -18,10 +20,8 @@ import { planShards, rejectOrphanedShards } from '../../../broker/main/shards/la
 import { supervise } from '../../../broker/main/shards/supervisor.ts';
 import { tuneGarbageCollector } from '../../../broker/main/v8-tuning.ts';
 import { monitorTicks } from '../../../broker/metrics/tick-monitor.ts';
-import { type NodeConfig, nodeFlags } from '../../../proto/model/node-settings.ts';
 import { whenAborted } from '../../../proto/runtime/abort.ts';
 import { isCausedByDiskHang } from '../../../proto/runtime/disk-hang.ts';
-import { enableFastChecksums } from '../../../proto/runtime/node/fast-checksums.ts';
 import { startConsole } from '../../console/server/start-console.ts';
 import {
   type Command,

@@ -5,12 +5,15 @@ import type { PlannedMove } from '../../../client/admin/core/spread-plan.ts';
 import type { PartitionStats } from '../../../client/admin/statistics.ts';
 import type { TopicInfo, TopicSpec, TopicSummary } from '../../../client/admin/topic-admin.ts';
 import type { Client } from '../../../client/client.ts';
-import { clusterSettings } from '../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId, partitionNumber } from '../../../proto/model/ids.ts';
-import { formatSettingError, unknownSetting } from '../../../proto/model/setting.ts';
-import { brokerSettingName, topicDefaultSettings } from '../../../proto/model/topic-defaults.ts';
-import { acceptedTopicSettings } from '../../../proto/model/topic-settings.ts';
+import { clusterSettings } from '../../../proto/model/settings/broker-settings.ts';
+import { formatSettingError, unknownSetting } from '../../../proto/model/settings/setting.ts';
+import {
+  brokerSettingName,
+  topicDefaultSettings,
+} from '../../../proto/model/settings/topic-defaults.ts';
+import { acceptedTopicSettings } from '../../../proto/model/settings/topic-settings.ts';
 import { integerOption, parseNodeList } from '../../shared/command-line/arguments.ts';
 import {
   type Command,

@@ -5,6 +5,7 @@
  * container's port may be published on the loopback interface of its host.
  */
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import type { NodeConfig } from '../../../broker/config/node-settings.ts';
 import {
   admit,
   describeCaller,
@@ -16,8 +17,7 @@ import { verifiedSubject } from '../../../broker/listeners/http/http-server.ts';
 import type { AccessControl } from '../../../broker/security/access-control.ts';
 import type { Principal } from '../../../broker/security/authenticator.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { isIpAddress, isLoopback } from '../../../proto/model/host-port.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import { isIpAddress, isLoopback } from '../../../proto/model/network/host-port.ts';
 
 export type ConsoleAccess =
   | { readonly kind: 'off'; readonly reason: string }

@@ -14,9 +14,9 @@ import type {
 import { deltaBetween } from '../../../proto/metadata/delta.ts';
 import { isUnderReplicated, partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
 import { type NodeId, nodeId, partitionNumber, type TopicId } from '../../../proto/model/ids.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import type {
   BrokerUsage,
   NodeRow,

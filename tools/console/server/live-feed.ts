@@ -9,7 +9,7 @@ import type { PeerTelemetry } from '../../../broker/metrics/telemetry.ts';
 import type { Resource } from '../../../broker/security/authorizer.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../proto/model/ids.ts';
-import { type Steps } from '../../../proto/model/steps.ts';
+import { type Steps } from '../../../proto/model/primitives/steps.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';
 import { schedulerOf } from '../../../proto/runtime/scheduler.ts';

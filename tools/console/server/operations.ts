@@ -11,10 +11,13 @@ import {
   operationsByResourceType,
   parseAcl,
   parseNamePattern,
-} from '../../../proto/model/acls.ts';
-import { deadLetterHeaderPrefix, toRedriveHeaders } from '../../../proto/model/delivery.ts';
+} from '../../../proto/model/access/acls.ts';
+import {
+  deadLetterHeaderPrefix,
+  toRedriveHeaders,
+} from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { quotaLimitNames } from '../../../proto/model/quotas.ts';
+import { quotaLimitNames } from '../../../proto/model/limits/quotas.ts';
 import type { AclsResponse, ResetStepView, WrittenView } from '../messages.ts';
 import { toGroupView } from './group-pages.ts';
 import { describeLock, listLocks, releaseLock } from './lock-pages.ts';

@@ -7,7 +7,7 @@ import { IndexedBatch } from '../../../broker/queue/indexed-batch.ts';
 import { type BatchInspector } from '../../../broker/storage/compression/batch-inspector.ts';
 import type { Client, ReadBatch, ReadStart } from '../../../client/index.ts';
 import { isTopicName } from '../../../proto/metadata/topic-name.ts';
-import { deadLetterHeaderPrefix } from '../../../proto/model/delivery.ts';
+import { deadLetterHeaderPrefix } from '../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
 import type { RecordCursor, RecordHeader } from '../../../proto/records/record-cursor.ts';

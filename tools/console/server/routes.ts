@@ -1,5 +1,6 @@
 /** The web console's routes: its static files, its live feed and its JSON API. */
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { NodeConfig } from '../../../broker/config/node-settings.ts';
 import { httpCredentials } from '../../../broker/listeners/http/access.ts';
 import {
   actionsPath,
@@ -25,7 +26,6 @@ import {
 } from '../../../broker/storage/compression/batch-inspector.ts';
 import type { Client } from '../../../client/index.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
 import { beginActivity } from '../../../proto/runtime/activity.ts';
 import type { Clock } from '../../../proto/runtime/clock.ts';
 import { MemoryBudget } from '../../../proto/runtime/memory-budget.ts';

@@ -9,7 +9,7 @@ import { type Certificates, internalClientTls } from '../../../broker/security/c
 import { anonymousToken } from '../../../broker/security/token-authenticator.ts';
 import { openClient } from '../../../client/client.ts';
 import { controlMethods } from '../../../proto/link/methods.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
 import { withHeaders } from '../../../proto/rpc/channel-headers.ts';
 import { GrpcConnector } from '../../../proto/rpc/grpc/connector.ts';
 import type { PeerAddress } from '../../../proto/runtime/link.ts';

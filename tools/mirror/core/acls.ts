@@ -12,7 +12,7 @@ import {
   formatNamePattern,
   matchesFilter,
   prefixOf,
-} from '../../../proto/model/acls.ts';
+} from '../../../proto/model/access/acls.ts';
 
 /** An ACL of the source that Highwater has no equivalent of. */
 export interface UnsupportedAcl {

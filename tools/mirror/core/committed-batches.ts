@@ -1,6 +1,6 @@
 /** Selects the batches of a `read_committed` fetch that a consumer would see, without decoding them. */
 
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type BatchHeader, nextBatch } from '../../../proto/records/batch-header.ts';
 import { batchMagic, batchPrefixBytes, layout } from '../../../proto/records/batch-layout.ts';
 import { isControl, isTransactional } from '../../../proto/records/control-batch.ts';

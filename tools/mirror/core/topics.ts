@@ -5,18 +5,18 @@ import {
   formatSettingError,
   normalizeSetting,
   type SettingDefinition,
-} from '../../../proto/model/setting.ts';
+} from '../../../proto/model/settings/setting.ts';
 import {
   describeTopicSettings,
   type TopicConfigSources,
-} from '../../../proto/model/topic-defaults.ts';
+} from '../../../proto/model/settings/topic-defaults.ts';
 import {
   acceptedTopicSettings,
   readTopicSetting,
   type TopicSettingName,
   validateTopicSetting,
-} from '../../../proto/model/topic-settings.ts';
-import { topicState } from '../../../proto/model/topic-state.ts';
+} from '../../../proto/model/settings/topic-settings.ts';
+import { topicState } from '../../../proto/model/settings/topic-state.ts';
 
 export interface SourceTopic {
   readonly name: string;

@@ -3,9 +3,9 @@
 import { parseArgs } from 'node:util';
 import type { ReadStart } from '../../../client/reader/reader-options.ts';
 import type { TopicPartition } from '../../../proto/model/ids.ts';
-import { limits } from '../../../proto/model/limits.ts';
-import { nearestWord } from '../../../proto/model/nearest-word.ts';
-import { parseQuantity } from '../../../proto/model/units.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
+import { nearestWord } from '../../../proto/model/primitives/nearest-word.ts';
+import { parseQuantity } from '../../../proto/model/settings/units.ts';
 import {
   type Command,
   type CommandContext,

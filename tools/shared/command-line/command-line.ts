@@ -2,7 +2,7 @@
 
 import type { ClientRuntime } from '../../../client/connection/connection-pool.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { nearestWord } from '../../../proto/model/nearest-word.ts';
+import { nearestWord } from '../../../proto/model/primitives/nearest-word.ts';
 import { endOfTick } from '../../../proto/runtime/tick.ts';
 import { commonOptions, parseArguments } from './arguments.ts';
 import {

@@ -6,7 +6,7 @@ import { createClientRuntime } from '../../../client/connect.ts';
 import type { CredentialOptions } from '../../../client/connection/credentials.ts';
 import { isHostPort } from '../../../client/validation.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { nearestWord } from '../../../proto/model/nearest-word.ts';
+import { nearestWord } from '../../../proto/model/primitives/nearest-word.ts';
 import type { ClientTls } from '../../../proto/rpc/grpc/connector.ts';
 import { parseInteger } from './arguments.ts';
 import { type CommandContext, type CommandOption, commandClock, UsageError } from './command.ts';

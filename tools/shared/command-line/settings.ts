@@ -1,5 +1,8 @@
 /** Parses `--config` and `--reset`, and prints settings. */
-import type { SettingDefinition, SettingDescription } from '../../../proto/model/setting.ts';
+import type {
+  SettingDefinition,
+  SettingDescription,
+} from '../../../proto/model/settings/setting.ts';
 import { parsePairs } from './arguments.ts';
 import { type CommandContext, type CommandOption, UsageError } from './command.ts';
 import { toBaseUnit } from './units.ts';

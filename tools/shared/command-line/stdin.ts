@@ -3,7 +3,7 @@ import { fstatSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { raceAbort } from '../../../client/waiting.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { limits } from '../../../proto/model/limits.ts';
+import { limits } from '../../../proto/model/limits/limits.ts';
 import { type CommandContext, type CommandOption, UsageError } from './command.ts';
 
 /**

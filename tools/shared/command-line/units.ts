@@ -1,5 +1,5 @@
 /** Durations and sizes on the command line. A bare integer is in the base unit. */
-import { type BaseUnit, parseQuantity, units } from '../../../proto/model/units.ts';
+import { type BaseUnit, parseQuantity, units } from '../../../proto/model/settings/units.ts';
 import { UsageError } from './command.ts';
 
 /** Rewrites a value with units as an integer, whose range the caller checks. */

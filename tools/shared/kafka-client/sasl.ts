@@ -2,8 +2,8 @@
 import { createHmac, pbkdf2, randomBytes } from 'node:crypto';
 import { promisify } from 'node:util';
 import { saslAuthenticateApi, saslHandshakeApi } from '../../../proto/kafka/messages/connection.ts';
+import { type ScramMechanism, scramMechanisms } from '../../../proto/model/access/users.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { type ScramMechanism, scramMechanisms } from '../../../proto/model/users.ts';
 import { credentialForSaltedPassword } from '../../../proto/security/scram-credentials.ts';
 import type { KafkaConnection } from './connection.ts';
 import { checkKafkaResult } from './errors.ts';

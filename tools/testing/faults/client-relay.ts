@@ -6,7 +6,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { HighwaterError } from '../../../proto/model/errors.ts';
-import { formatHostPort } from '../../../proto/model/host-port.ts';
+import { formatHostPort } from '../../../proto/model/network/host-port.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { resetSocket } from '../../../proto/runtime/node/port-acceptor.ts';
 import type { RpcServer } from '../../../proto/runtime/rpc.ts';

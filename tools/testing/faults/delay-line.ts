@@ -5,7 +5,7 @@
  * The receiver does the waiting, so what a node has sent still arrives after it is paused or killed.
  */
 
-import { Queue } from '../../../proto/model/queue.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import { nodeRandom } from '../../../proto/runtime/node/node-random.ts';
 import type { Host, Network, Route } from '../network.ts';

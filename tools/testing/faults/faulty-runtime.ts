@@ -1,13 +1,13 @@
 /** A `NodeRuntime` that lets an unmodified in-process node be paused and killed, on a test network. */
 
+import type { NodeConfig } from '../../../broker/config/node-settings.ts';
 import {
   createNodeRuntime,
   type NodeRuntime,
   type ProcessRuntime,
 } from '../../../broker/main/node-runtime.ts';
-import type { NodeConfig } from '../../../proto/model/node-settings.ts';
+import type { FileHandle, FileSystem } from '../../../broker/storage/disk/file-system.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
-import type { FileHandle, FileSystem } from '../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../proto/runtime/node/node-clock.ts';
 import { outputStages } from '../../../proto/runtime/tick.ts';
 import { Network } from '../network.ts';

@@ -3,7 +3,7 @@
  * are not held up, so the follower lags without missing a heartbeat or a vote.
  */
 import type { StreamWrapper } from '../../../proto/link/link-endpoint.ts';
-import { Queue } from '../../../proto/model/queue.ts';
+import { Queue } from '../../../proto/model/primitives/queue.ts';
 import type { Clock, Timer } from '../../../proto/runtime/clock.ts';
 import type { LinkStreamHandlers } from '../../../proto/runtime/link.ts';
 import type { Network, Route } from '../network.ts';

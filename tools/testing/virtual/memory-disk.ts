@@ -5,15 +5,16 @@
  * Each start of a node creates a new mount. A kill or crash permanently invalidates all mounts, so
  * leftover code of the dead process cannot touch its successor's files.
  */
-import { invariant } from '../../../proto/model/invariant.ts';
-import type { Clock } from '../../../proto/runtime/clock.ts';
+
 import {
   type DirectoryLock,
   type FileHandle,
   type FileStat,
   type FileSystem,
   FileSystemError,
-} from '../../../proto/runtime/file-system.ts';
+} from '../../../broker/storage/disk/file-system.ts';
+import { invariant } from '../../../proto/model/invariant.ts';
+import type { Clock } from '../../../proto/runtime/clock.ts';
 import type { Random } from '../../../proto/runtime/random.ts';
 import {
   DirectoryTree,

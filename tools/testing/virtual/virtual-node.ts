@@ -3,6 +3,7 @@
  * node can be killed, paused or shut down, and the machine can lose power or its disk.
  */
 
+import { type NodeConfig, parseNodeConfig } from '../../../broker/config/node-settings.ts';
 import { type RunningNode, startLifecycle } from '../../../broker/main/lifecycle.ts';
 import type { NodeRuntime } from '../../../broker/main/node-runtime.ts';
 import { AccessControl } from '../../../broker/security/access-control.ts';
@@ -10,7 +11,6 @@ import { AuditLog } from '../../../broker/security/audit-log.ts';
 import { openAuthenticator } from '../../../broker/security/authenticator.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import { type NodeId, nodeId } from '../../../proto/model/ids.ts';
-import { type NodeConfig, parseNodeConfig } from '../../../proto/model/node-settings.ts';
 import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
 import type { FileOperation } from './disk-faults.ts';
 import { MemoryDisk } from './memory-disk.ts';

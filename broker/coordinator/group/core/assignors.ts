@@ -7,7 +7,6 @@
  * partitions. Members with the same subscription are therefore handled together, as a cohort.
  */
 
-import { binarySearch } from '../../../../proto/model/binary-search.ts';
 import {
   type PartitionKey,
   parsePartitionKey,
@@ -15,7 +14,8 @@ import {
   type TopicId,
 } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
-import { Queue } from '../../../../proto/model/queue.ts';
+import { binarySearch } from '../../../../proto/model/primitives/binary-search.ts';
+import { Queue } from '../../../../proto/model/primitives/queue.ts';
 import type { AssignorName } from './group-state.ts';
 
 /** A topic that some member subscribes to. */

@@ -10,7 +10,7 @@
  * no generation is ever announced with two leaders or two assignments.
  */
 
-import { copyUnpooled, totalLength } from '../../../../proto/model/buffer-retention.ts';
+import { copyUnpooled, totalLength } from '../../../../proto/model/primitives/buffer-retention.ts';
 import {
   consumerProtocolType,
   decodeAssignment,

@@ -3,7 +3,7 @@
  * version only adds fields at the end. Clients may send any bytes, so a decoder returns undefined
  * instead of failing. It does the same for longer names and lists than any consumer needs.
  */
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 
 /** Enough to subscribe to, and own, a full cluster of topics with one partition each. */
 const maxElements = 3 * limits.maxClusterPartitions;

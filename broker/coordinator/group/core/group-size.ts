@@ -1,6 +1,6 @@
 /** Estimates the heap that a group takes, including its members' sessions. Its owner is charged for it. */
 
-import { textBytes, totalTextBytes } from '../../../../proto/model/client-state.ts';
+import { textBytes, totalTextBytes } from '../../../../proto/model/limits/client-state.ts';
 import type {
   ClassicHead,
   ClassicMember,

@@ -8,8 +8,8 @@
  * 3. The generation increases whenever a member's held or target partitions change.
  */
 
-import { anonymousName } from '../../../../proto/model/client-state.ts';
 import type { PartitionKey, ProducerId } from '../../../../proto/model/ids.ts';
+import { anonymousName } from '../../../../proto/model/limits/client-state.ts';
 import type { LeaderEpoch, Offset } from '../../../../proto/model/offset.ts';
 import type { ProducerIdentity } from '../../transaction/core/transaction-state.ts';
 import { addedBytes, emptyGroupBytes } from './group-size.ts';

@@ -8,7 +8,7 @@ import {
   HighwaterError,
 } from '../../../../proto/model/errors.ts';
 import type { PartitionKey } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { isAssignor } from './assignors.ts';
 import {
   type AssignorName,

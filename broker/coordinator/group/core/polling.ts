@@ -7,8 +7,8 @@
  * so a commit from before a release always carries an old epoch.
  */
 
-import type { GroupSettings } from '../../../../proto/model/group-settings.ts';
 import type { PartitionKey } from '../../../../proto/model/ids.ts';
+import type { GroupSettings } from '../../../../proto/model/settings/group-settings.ts';
 import { isAssignor } from './assignors.ts';
 import {
   findStaticMember,

@@ -10,8 +10,8 @@
  *
  * Kafka's members have no stream. Only their requests count, whatever happens to their connections.
  */
-import { limits } from '../../../../proto/model/limits.ts';
-import { reconnectMs } from '../../../../proto/model/round-trip.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
+import { reconnectMs } from '../../../../proto/model/network/round-trip.ts';
 import { currentMembers, type GroupState, type MemberWait } from './group-state.ts';
 
 export interface Session {

@@ -10,9 +10,9 @@
  * 3. A lease that has expired is never extended.
  */
 
-import { type StateCharge, totalTextBytes } from '../../../../proto/model/client-state.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { type StateCharge, totalTextBytes } from '../../../../proto/model/limits/client-state.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 
 export interface ClaimRef {
   readonly name: string;

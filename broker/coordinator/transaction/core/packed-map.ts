@@ -5,7 +5,7 @@
  * each) followed by both. A change touches only one page or two, so there is never a pause to grow or
  * rehash, and no choice of keys can slow it down. A page's buffer is at most 1 KiB larger than its entries.
  */
-import { binarySearch } from '../../../../proto/model/binary-search.ts';
+import { binarySearch } from '../../../../proto/model/primitives/binary-search.ts';
 
 interface Page {
   bytes: Buffer;

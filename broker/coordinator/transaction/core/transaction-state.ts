@@ -15,8 +15,8 @@
  * 4. Transactions finish in order, so `earlier` is set only while the current one is unfinished.
  */
 
-import { type StateCharge, textBytes } from '../../../../proto/model/client-state.ts';
 import type { ProducerId } from '../../../../proto/model/ids.ts';
+import { type StateCharge, textBytes } from '../../../../proto/model/limits/client-state.ts';
 import type { ProducerEpoch } from '../../../../proto/model/offset.ts';
 
 export type TransactionPhase =

@@ -7,11 +7,12 @@
  * No producer is ever given `maxEpoch`. That leaves one epoch for the marker that fences it, so a
  * timeout can always abort without waiting for the controller to allocate a producer ID.
  */
+
+import { anonymousTransactionPrefix } from '../../../../proto/model/coordination/transactional-id.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import type { ProducerId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { producerEpoch } from '../../../../proto/model/offset.ts';
-import { anonymousTransactionPrefix } from '../../../../proto/model/transactional-id.ts';
 import {
   decidedTransactions,
   isEnding,

@@ -16,7 +16,7 @@ import {
   describeAclsApi,
 } from '../../../../proto/kafka/messages/security.ts';
 import type { RequestOf } from '../../../../proto/kafka/schema.ts';
-import { type Acl, type AclFilter, matchesFilter } from '../../../../proto/model/acls.ts';
+import { type Acl, type AclFilter, matchesFilter } from '../../../../proto/model/access/acls.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { clusterError, kafkaError } from '../errors.ts';
 import type { KafkaRouter } from '../router.ts';

@@ -9,11 +9,18 @@ import {
   transactionsTopic,
   transactionsTopicPartitions,
 } from '../../../../proto/metadata/topic-name.ts';
-import { formatHostPort } from '../../../../proto/model/host-port.ts';
-import { limits } from '../../../../proto/model/limits.ts';
-import { listItems, maxInt32, type SettingDescription } from '../../../../proto/model/setting.ts';
-import { noDefaults } from '../../../../proto/model/topic-defaults.ts';
-import { effectiveMinIsr, readTopicSettings } from '../../../../proto/model/topic-settings.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
+import { formatHostPort } from '../../../../proto/model/network/host-port.ts';
+import {
+  listItems,
+  maxInt32,
+  type SettingDescription,
+} from '../../../../proto/model/settings/setting.ts';
+import { noDefaults } from '../../../../proto/model/settings/topic-defaults.ts';
+import {
+  effectiveMinIsr,
+  readTopicSettings,
+} from '../../../../proto/model/settings/topic-settings.ts';
 import type { BrokerConfig } from '../../../api/admin/admin-api.ts';
 import { configSources } from '../../../api/admin/descriptions.ts';
 import { sessionTimeoutRangeMs } from '../../../coordinator/group/core/classic.ts';

@@ -8,7 +8,7 @@ import {
   updateFeaturesApi,
 } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
-import { parseHostPort } from '../../../../proto/model/host-port.ts';
+import { parseHostPort } from '../../../../proto/model/network/host-port.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';
 import type { NodeProgress } from '../../../cluster/controller-gateway.ts';

@@ -7,22 +7,22 @@
 import type { describeConfigsApi } from '../../../../proto/kafka/messages/admin.ts';
 import type { ElementOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
 import { defaultReplicaCount } from '../../../../proto/metadata/image.ts';
-import { clusterSettings } from '../../../../proto/model/broker-settings.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { groupSettings } from '../../../../proto/model/group-settings.ts';
-import { queueSettings } from '../../../../proto/model/queue-settings.ts';
-import { type SettingDefinition } from '../../../../proto/model/setting.ts';
+import { clusterSettings } from '../../../../proto/model/settings/broker-settings.ts';
+import { groupSettings } from '../../../../proto/model/settings/group-settings.ts';
+import { queueSettings } from '../../../../proto/model/settings/queue-settings.ts';
+import { type SettingDefinition } from '../../../../proto/model/settings/setting.ts';
 import {
   brokerSettingName,
   describeTopicSettings,
   noDefaults,
   type TopicConfigSources,
-} from '../../../../proto/model/topic-defaults.ts';
+} from '../../../../proto/model/settings/topic-defaults.ts';
 import {
   acceptedTopicSettings,
   effectiveMinIsr,
   readTopicSettings,
-} from '../../../../proto/model/topic-settings.ts';
+} from '../../../../proto/model/settings/topic-settings.ts';
 import type { BrokerConfig } from '../../../api/admin/admin-api.ts';
 import { kafkaBrokerSettings, type ReadOnlySetting } from './broker-settings.ts';
 

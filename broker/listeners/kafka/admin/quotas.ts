@@ -5,8 +5,8 @@ import {
   describeClientQuotasApi,
 } from '../../../../proto/kafka/messages/security.ts';
 import type { RequestOf } from '../../../../proto/kafka/schema.ts';
-import { principalPrefix } from '../../../../proto/model/acls.ts';
-import type { Quota, QuotaLimits } from '../../../../proto/model/quotas.ts';
+import { principalPrefix } from '../../../../proto/model/access/acls.ts';
+import type { Quota, QuotaLimits } from '../../../../proto/model/limits/quotas.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import { clusterError } from '../errors.ts';
 import type { KafkaRouter } from '../router.ts';

@@ -16,8 +16,8 @@ import {
 import { type ErrorCode, HighwaterError } from '../../../../proto/model/errors.ts';
 import { type NodeId, type PartitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { normalizeSettings } from '../../../../proto/model/setting.ts';
-import { acceptedTopicSettings } from '../../../../proto/model/topic-settings.ts';
+import { normalizeSettings } from '../../../../proto/model/settings/setting.ts';
+import { acceptedTopicSettings } from '../../../../proto/model/settings/topic-settings.ts';
 import type { AdminApi } from '../../../api/admin/admin-api.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { RequestContext } from '../../../api/request.ts';

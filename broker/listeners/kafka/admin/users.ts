@@ -9,7 +9,7 @@ import {
   isScramMechanism,
   type UserCredential,
   validateUser,
-} from '../../../../proto/model/users.ts';
+} from '../../../../proto/model/access/users.ts';
 import { credentialForSaltedPassword } from '../../../../proto/security/scram-credentials.ts';
 import type { BrokerApi } from '../../../api/broker-api.ts';
 import type { AdminChange } from '../../../cluster/controller-gateway.ts';

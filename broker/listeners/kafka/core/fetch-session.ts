@@ -7,7 +7,7 @@
  * the broker can tell which partitions differ from its previous request.
  */
 
-import { textBytes } from '../../../../proto/model/client-state.ts';
+import { textBytes } from '../../../../proto/model/limits/client-state.ts';
 
 /** The epochs of full requests. Those of incremental requests count up from 1. */
 export const fetchEpochs = { open: 0, sessionless: -1 } as const;

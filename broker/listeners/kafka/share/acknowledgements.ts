@@ -1,4 +1,7 @@
-import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
+import type {
+  Acknowledgement,
+  AcknowledgeType,
+} from '../../../../proto/model/coordination/delivery.ts';
 import { type Offset, offset } from '../../../../proto/model/offset.ts';
 import { type KafkaError, kafkaError } from '../errors.ts';
 

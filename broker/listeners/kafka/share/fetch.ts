@@ -5,7 +5,7 @@ import {
   shareFetchApi,
 } from '../../../../proto/kafka/messages/share-groups.ts';
 import type { ElementOf, RequestOf, ResponseOf } from '../../../../proto/kafka/schema.ts';
-import type { OffsetRange } from '../../../../proto/model/delivery.ts';
+import type { OffsetRange } from '../../../../proto/model/coordination/delivery.ts';
 import { errorToFailure, type Failure } from '../../../../proto/model/failure.ts';
 import {
   type PartitionKey,

@@ -17,7 +17,10 @@
  */
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
 import { type Degradation, record } from '../../../../proto/metadata/records.ts';
-import { degradationCauses, describeDegradation } from '../../../../proto/model/degradation.ts';
+import {
+  degradationCauses,
+  describeDegradation,
+} from '../../../../proto/model/cluster/degradation.ts';
 import type { NodeId, StorageId } from '../../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../../proto/model/offset.ts';
 import { type DiskSlack } from '../../../raft/core/inputs.ts';

@@ -1,22 +1,25 @@
 /** Changes to the dynamic settings of brokers, which include the cluster-wide topic defaults. */
 import { type MetadataImage, topicsUnderDefaults } from '../../../../proto/metadata/image.ts';
 import { type MetadataRecord, record } from '../../../../proto/metadata/records.ts';
+import type { NodeId } from '../../../../proto/model/ids.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import {
   allBrokers,
   brokerSettings,
   clusterSettings,
   lockEpochSetting,
-} from '../../../../proto/model/broker-settings.ts';
-import type { NodeId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+} from '../../../../proto/model/settings/broker-settings.ts';
 import {
   findSetting,
   formatSettingError,
   isSameConfig,
   validateSetting,
-} from '../../../../proto/model/setting.ts';
-import { inheritedDefaults } from '../../../../proto/model/topic-defaults.ts';
-import { findLimitConflict, readTopicSettings } from '../../../../proto/model/topic-settings.ts';
+} from '../../../../proto/model/settings/setting.ts';
+import { inheritedDefaults } from '../../../../proto/model/settings/topic-defaults.ts';
+import {
+  findLimitConflict,
+  readTopicSettings,
+} from '../../../../proto/model/settings/topic-settings.ts';
 import { decided, type EventDraft, type Outcome, rejected } from '../decision.ts';
 import type { AvoidedBrokers } from '../elections/successor.ts';
 import { diffSettings, editSettings, invalidEdit, type SettingEdits } from '../settings.ts';

@@ -12,8 +12,8 @@ import {
   partitionsOn,
 } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
-import { formatHostPort } from '../../../../proto/model/host-port.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
+import { formatHostPort } from '../../../../proto/model/network/host-port.ts';
 import type { BrokerEpoch, Revision } from '../../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Rejection, rejected } from '../decision.ts';
 import { type ElectionTracker, findElection } from '../elections/election-tracker.ts';

@@ -13,15 +13,15 @@ import {
   partitionsOn,
 } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
-import { formatHostPort } from '../../../../proto/model/host-port.ts';
 import type {
   IncarnationId,
   NodeId,
   StorageId,
   TopicIdPartition,
 } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
-import { type NamedAddress, validateListeners } from '../../../../proto/model/listeners.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
+import { formatHostPort } from '../../../../proto/model/network/host-port.ts';
+import { type NamedAddress, validateListeners } from '../../../../proto/model/network/listeners.ts';
 import { type BrokerEpoch, brokerEpoch } from '../../../../proto/model/offset.ts';
 import { decided, type EventDraft, type Outcome, type Rejection, rejected } from '../decision.ts';
 import { outlastsRestart } from './degradation.ts';

@@ -14,8 +14,8 @@
  */
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
+import { reconnectMs } from '../../../../proto/model/network/round-trip.ts';
 import type { BrokerEpoch } from '../../../../proto/model/offset.ts';
-import { reconnectMs } from '../../../../proto/model/round-trip.ts';
 
 /** `presumed`: the session has not expired, but this controller has had no contact yet. */
 export type Presence = 'confirmed' | 'presumed' | 'gone';

@@ -4,7 +4,7 @@
  */
 import type { HostedPartition, MetadataImage } from '../../../../proto/metadata/image.ts';
 import type { NodeId, TopicId } from '../../../../proto/model/ids.ts';
-import { type Steps } from '../../../../proto/model/steps.ts';
+import { type Steps } from '../../../../proto/model/primitives/steps.ts';
 
 export interface DiskReport {
   /** Free space above the reserve. */

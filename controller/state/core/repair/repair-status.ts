@@ -5,8 +5,8 @@
  */
 
 import type { BrokerImage, MetadataImage } from '../../../../proto/metadata/image.ts';
+import type { RepairStatus } from '../../../../proto/model/cluster/repair.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
-import type { RepairStatus } from '../../../../proto/model/repair.ts';
 import type { EventDraft } from '../decision.ts';
 import { isDown, isLost, isWideOutage, type RepairTracker } from './repair-tracker.ts';
 

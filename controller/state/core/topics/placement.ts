@@ -22,7 +22,7 @@ import {
   effectiveMinIsr,
   effectiveSemiSyncReplicas,
   type TopicSettings,
-} from '../../../../proto/model/topic-settings.ts';
+} from '../../../../proto/model/settings/topic-settings.ts';
 import { without } from '../partition-state.ts';
 
 interface PlacementRequest {

@@ -12,7 +12,7 @@ import {
 } from '../../../../proto/metadata/records.ts';
 import { isUuid, producerId, type TopicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch } from '../../../../proto/model/offset.ts';
-import type { TopicSettings } from '../../../../proto/model/topic-settings.ts';
+import type { TopicSettings } from '../../../../proto/model/settings/topic-settings.ts';
 import { type Rejection, rejected } from '../decision.ts';
 
 export interface Takeover {

@@ -24,13 +24,13 @@ import {
 } from '../../../../proto/metadata/records.ts';
 import { type NodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, partitionEpoch } from '../../../../proto/model/offset.ts';
-import { normalizeSettings } from '../../../../proto/model/setting.ts';
+import { normalizeSettings } from '../../../../proto/model/settings/setting.ts';
 import {
   acceptedTopicSettings,
   readTopicSetting,
   readTopicSettings,
   validateTopicSetting,
-} from '../../../../proto/model/topic-settings.ts';
+} from '../../../../proto/model/settings/topic-settings.ts';
 import {
   decided,
   type EventDraft,

@@ -16,14 +16,14 @@ import {
   topicNameExpected,
 } from '../../../../proto/metadata/topic-name.ts';
 import type { NodeId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
-import { formatSettingError } from '../../../../proto/model/setting.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
+import { formatSettingError } from '../../../../proto/model/settings/setting.ts';
 import {
   explicitTopicSetting,
   findLimitConflict,
   findSettingConflict,
   validateTopicSetting,
-} from '../../../../proto/model/topic-settings.ts';
+} from '../../../../proto/model/settings/topic-settings.ts';
 import { type Rejection, rejected } from '../decision.ts';
 import { remainingBrokers } from './placement.ts';
 

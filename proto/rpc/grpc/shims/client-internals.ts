@@ -8,7 +8,7 @@ import {
   type ChannelCredentials,
   type ChannelInterface,
 } from '@grpc/grpc-js';
-import { type Address, isIpAddress } from '../../../model/host-port.ts';
+import { type Address, isIpAddress } from '../../../model/network/host-port.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import type { DnsResolver } from '../../../runtime/node/dns-resolver.ts';
 import type { WindowSession } from '../receive-window.ts';

@@ -6,7 +6,7 @@
  * the library still handles everything except message bytes. If the stream is not accessible,
  * messages go through grpc-js.
  */
-import { totalLength } from '../../../model/buffer-retention.ts';
+import { totalLength } from '../../../model/primitives/buffer-retention.ts';
 import type { RpcBytes } from '../../../runtime/rpc.ts';
 
 /** The writable side of an HTTP/2 stream. */

@@ -3,7 +3,7 @@
  * messages at once, outside the scheduler and every budget. A chunk can hold 3,000 of them, and each
  * takes about 50 times its size on the heap. The rest of the chunk therefore goes back to the stream.
  */
-import { Queue } from '../../../model/queue.ts';
+import { Queue } from '../../../model/primitives/queue.ts';
 import { frameHeaderBytes } from './direct-write.ts';
 import type { ServerHttp2Stream } from './server-internals.ts';
 

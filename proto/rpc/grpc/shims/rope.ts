@@ -11,8 +11,8 @@
 
 import * as compressionFilter from '@grpc/grpc-js/build/src/compression-filter.js';
 import * as serverInterceptors from '@grpc/grpc-js/build/src/server-interceptors.js';
-import { totalLength } from '../../../model/buffer-retention.ts';
 import { invariant } from '../../../model/invariant.ts';
+import { totalLength } from '../../../model/primitives/buffer-retention.ts';
 import type { Logger } from '../../../runtime/logger.ts';
 import type { RpcBytes } from '../../../runtime/rpc.ts';
 import { frameHeaderBytes } from './direct-write.ts';

@@ -11,7 +11,7 @@ import type {
   ServerInterceptingCallInterface,
   ServerInterceptor,
 } from '@grpc/grpc-js';
-import { limits } from '../../../model/limits.ts';
+import { limits } from '../../../model/limits/limits.ts';
 import type { Clock } from '../../../runtime/clock.ts';
 import type { WindowSession } from '../receive-window.ts';
 import { type ClosingSocket, deferDestroyOnDeno, linger } from './http2-teardown.ts';

@@ -4,7 +4,7 @@ import {
   type FetchResponse,
   fetchService,
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { oneOf } from '../../../fuzz/random.ts';

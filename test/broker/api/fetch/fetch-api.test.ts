@@ -7,7 +7,7 @@ import {
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { createFailure } from '../../../../proto/model/failure.ts';
 import type { TopicId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
 import { oncePerTick } from '../../../../proto/runtime/tick.ts';

@@ -6,7 +6,7 @@ import {
   fetchService,
 } from '../../../../proto/generated/highwater/v1/fetch.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { liveBufferBytes } from '../../../support/live-heap.ts';
 import { noPeers } from '../../../support/no-peers.ts';

@@ -7,7 +7,7 @@ import type { Commit } from '../../../../broker/coordinator/group/core/offsets.t
 import { groupService } from '../../../../proto/generated/highwater/v1/group.ts';
 import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import { partitionKey, partitionNumber } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import { imageWithTopics, topicIdFor } from '../../coordinator/group/group-builders.ts';
 import { serveGroups } from '../api-fixture.ts';

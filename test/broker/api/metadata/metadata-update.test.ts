@@ -9,7 +9,7 @@ import { MetadataWatcher } from '../../../../client/metadata/metadata-watcher.ts
 import { MetadataUpdate } from '../../../../proto/generated/highwater/v1/metadata.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { DecisionWorld } from '../../../controller/state/decision-world.ts';
 import {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ValidationQueue } from '../../../../broker/api/produce/validation-queue.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 
 describe('ValidationQueue', () => {

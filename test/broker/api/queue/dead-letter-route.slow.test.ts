@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { CredentialOptions } from '../../../../client/connection/credentials.ts';
 import { queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { acl } from '../../../support/acls.ts';
 import { type LoginNode, password, startLoginNode } from '../../security/login/login-node.ts';
 

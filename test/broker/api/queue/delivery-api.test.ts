@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import type { QueueConfig } from '../../../../client/admin/queues/queue-config.ts';
-import { groupSubject } from '../../../../proto/console/event-subjects.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
+import { groupSubject } from '../../../../proto/model/cluster/event-subjects.ts';
 import {
   type AcknowledgeType,
   deadLetterHeaderPrefix,
   deliverAtHeader,
-} from '../../../../proto/model/delivery.ts';
+} from '../../../../proto/model/coordination/delivery.ts';
 import { nodeId, partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import {

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { GroupCoordinator } from '../../../../broker/coordinator/group/group-coordinator.ts';
 import { findTopicChange } from '../../../../broker/coordinator/group/subscriptions.ts';
 import { record } from '../../../../proto/metadata/records.ts';
-import { totalLength } from '../../../../proto/model/buffer-retention.ts';
+import { totalLength } from '../../../../proto/model/primitives/buffer-retention.ts';
 import { after, state } from '../../../proto/metadata/metadata-builders.ts';
 import { FakeConnection, loadCoordinator } from './coordinator-fixture.ts';
 import { imageWithTopics, joinRequest, topicIdFor } from './group-builders.ts';

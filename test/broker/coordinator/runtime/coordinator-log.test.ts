@@ -5,10 +5,10 @@ import { GroupCoordinator } from '../../../../broker/coordinator/group/group-coo
 import { PatternMatcher } from '../../../../broker/coordinator/group/patterns.ts';
 import { PartitionCoordinatorLog } from '../../../../broker/coordinator/runtime/coordinator-log.ts';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
-import { retainedBytes, totalLength } from '../../../../proto/model/buffer-retention.ts';
 import type { ErrorCode } from '../../../../proto/model/errors.ts';
 import { nodeId, partitionKey } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { retainedBytes, totalLength } from '../../../../proto/model/primitives/buffer-retention.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
 import { createStatePools } from '../../../support/state-pools.ts';

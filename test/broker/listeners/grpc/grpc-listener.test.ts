@@ -4,7 +4,7 @@ import { groupService } from '../../../../proto/generated/highwater/v1/group.ts'
 import { produceService } from '../../../../proto/generated/highwater/v1/produce.ts';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import type {
   RpcChannel,

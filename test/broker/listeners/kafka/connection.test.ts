@@ -16,7 +16,7 @@ import {
   produceApi,
 } from '../../../../proto/kafka/messages/records.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { createScraper, startCluster } from '../../../sim/scenarios/setup.ts';

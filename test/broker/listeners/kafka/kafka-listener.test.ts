@@ -14,7 +14,7 @@ import {
   metadataApi,
   produceApi,
 } from '../../../../proto/kafka/messages/records.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { startCluster } from '../../../../tools/testing/cluster.ts';

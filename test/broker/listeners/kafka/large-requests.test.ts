@@ -3,7 +3,7 @@ import {
   type LargeRequest,
   LargeRequests,
 } from '../../../../broker/listeners/kafka/large-requests.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 
 it('grants memory for large requests to principals in turn, and reports what waits', () => {

@@ -5,7 +5,7 @@ import {
   saslAuthenticateApi,
   saslHandshakeApi,
 } from '../../../../proto/kafka/messages/connection.ts';
-import { saslMechanisms } from '../../../../proto/model/users.ts';
+import { saslMechanisms } from '../../../../proto/model/access/users.ts';
 import type { KafkaTestClient } from '../../../support/kafka-client.ts';
 import {
   isServed,

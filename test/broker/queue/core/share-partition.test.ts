@@ -9,10 +9,10 @@ import {
   type Acknowledgement,
   type AcknowledgeType,
   reclaimGraceMs,
-} from '../../../../proto/model/delivery.ts';
+} from '../../../../proto/model/coordination/delivery.ts';
 import { producerId } from '../../../../proto/model/ids.ts';
 import { offset, producerEpoch } from '../../../../proto/model/offset.ts';
-import { defaultQueueSettings } from '../../../../proto/model/queue-settings.ts';
+import { defaultQueueSettings } from '../../../../proto/model/settings/queue-settings.ts';
 
 const lockMs = 1_000;
 const transaction = { producerId: producerId(7), producerEpoch: producerEpoch(1) };

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { reassignmentPolicy } from '../../../../broker/replication/replication-streams.ts';
 import type { FollowerFrame } from '../../../../proto/generated/highwater/peer/v1/replication.ts';
-import { retainedBytes } from '../../../../proto/model/buffer-retention.ts';
 import { nodeId, partitionNumber } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { leaderEpoch, offset, partitionEpoch } from '../../../../proto/model/offset.ts';
+import { retainedBytes } from '../../../../proto/model/primitives/buffer-retention.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
 import {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { throttledRate } from '../../../../broker/replication/leader/throttle.ts';
 import { record } from '../../../../proto/metadata/records.ts';
-import { followerRateSetting } from '../../../../proto/model/broker-settings.ts';
 import { partitionNumber } from '../../../../proto/model/ids.ts';
+import { followerRateSetting } from '../../../../proto/model/settings/broker-settings.ts';
 import {
   after,
   clusterOf,

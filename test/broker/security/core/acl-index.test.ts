@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { AclIndex } from '../../../../broker/security/core/acl-index.ts';
-import { type Acl, operationsByResourceType } from '../../../../proto/model/acls.ts';
+import { type Acl, operationsByResourceType } from '../../../../proto/model/access/acls.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { choose } from '../../../sim/world.ts';
 import { acl, referenceAllows } from '../../../support/acls.ts';

@@ -26,11 +26,11 @@ import {
   produceApi,
 } from '../../../../proto/kafka/messages/records.ts';
 import { txnOffsetCommitApi } from '../../../../proto/kafka/messages/transactions.ts';
-import { deadLetterHeaderPrefix } from '../../../../proto/model/delivery.ts';
+import { deadLetterHeaderPrefix } from '../../../../proto/model/coordination/delivery.ts';
+import { anonymousTransactionPrefix } from '../../../../proto/model/coordination/transactional-id.ts';
 import type { HighwaterError } from '../../../../proto/model/errors.ts';
 import { nodeId, partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { anonymousTransactionPrefix } from '../../../../proto/model/transactional-id.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { packagePath } from '../../../../proto/runtime/node/package-files.ts';
 import { after, clusterOf, state, topicWith } from '../../../proto/metadata/metadata-builders.ts';

@@ -12,9 +12,9 @@ import {
   inspectBatch,
 } from '../../../../broker/storage/compression/inspection.ts';
 import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
+import { writeAll } from '../../../../broker/storage/disk/file-system.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
-import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock as clock } from '../../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';

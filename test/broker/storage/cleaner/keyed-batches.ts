@@ -1,5 +1,5 @@
 /** Builds and decodes batches of real, keyed records. */
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
 import {
   BatchBuilder,

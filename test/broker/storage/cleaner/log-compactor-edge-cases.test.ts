@@ -2,7 +2,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { CompactionReport } from '../../../../broker/storage/cleaner/log-compactor.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { defaultLogConfig } from '../../../../broker/storage/log-config.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { gzipCodec } from '../../../../proto/records/compression/gzip.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';

@@ -8,9 +8,9 @@ import {
 import { scanThrottled } from '../../../../broker/storage/cleaner/throttled-scan.ts';
 import { BatchInspector } from '../../../../broker/storage/compression/batch-inspector.ts';
 import { noAborts } from '../../../../broker/storage/core/transaction-index.ts';
+import { writeAll } from '../../../../broker/storage/disk/file-system.ts';
 import { HandlePool } from '../../../../broker/storage/segment/handle-pool.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
-import { writeAll } from '../../../../proto/runtime/file-system.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { TokenBucket } from '../../../../proto/runtime/token-bucket.ts';
 import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';

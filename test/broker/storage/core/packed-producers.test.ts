@@ -5,7 +5,7 @@ import {
   type ProducerEntry,
   packProducers,
 } from '../../../../broker/storage/core/packed-producers.ts';
-import { shrinkToFit } from '../../../../proto/model/buffer-retention.ts';
+import { shrinkToFit } from '../../../../proto/model/primitives/buffer-retention.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 
 const count = 1_000;

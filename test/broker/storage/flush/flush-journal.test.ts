@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { LogLimits } from '../../../../broker/storage/log-config.ts';
-import { retainedBytes } from '../../../../proto/model/buffer-retention.ts';
 import { offset } from '../../../../proto/model/offset.ts';
+import { retainedBytes } from '../../../../proto/model/primitives/buffer-retention.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import {
   allOf,

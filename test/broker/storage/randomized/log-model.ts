@@ -7,7 +7,7 @@ import type { EpochStart } from '../../../../broker/storage/core/epoch-history.t
 import type { SequenceVerdict } from '../../../../broker/storage/core/producer-state.ts';
 import type { PartitionLog } from '../../../../broker/storage/log/partition-log.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { type DecodedRecord, decodeBatches } from '../cleaner/keyed-batches.ts';
 
 /** An assertion with a lazy message, because a run makes millions of them. */

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { DirectoryStore } from '../../../../broker/tiering/object-store/directory-store.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
-import { objectStoreConformance } from '../../../proto/runtime/object-store.conformance.ts';
+import { objectStoreConformance } from './object-store.conformance.ts';
 
 const { root, dispose } = await scratch();
 afterAll(dispose);

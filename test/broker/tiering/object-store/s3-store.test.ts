@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { parseStorageUrl } from '../../../../broker/config/storage-url.ts';
 import { startNode } from '../../../../broker/main/node.ts';
 import { createNodeRuntime } from '../../../../broker/main/node-runtime.ts';
 import { openObjectStore } from '../../../../broker/tiering/object-store/open.ts';
-import { parseStorageUrl } from '../../../../proto/model/storage-url.ts';
 import { scratch } from '../../../proto/runtime/node/scratch.ts';
 import { singleNodeConfig } from '../../main/single-node.ts';
 

@@ -4,7 +4,7 @@ import {
   toSettingChanges,
 } from '../../../../client/admin/queues/queue-config.ts';
 import type { RetryOptions } from '../../../../client/index.ts';
-import { readQueueSettings } from '../../../../proto/model/queue-settings.ts';
+import { readQueueSettings } from '../../../../proto/model/settings/queue-settings.ts';
 
 const settingsOf = (config: QueueConfig) => readQueueSettings(toSettingChanges(config).set);
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { maxLingerMs, shouldSend } from '../../../../client/producer/core/linger.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 
 const idle = {
   requestsInFlight: 0,

@@ -5,7 +5,7 @@
  */
 import { PartitionQueue } from '../../../../client/producer/core/partition-queue.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { Violation } from '../../../scenario/replication/violation.ts';
 import { QueueHarness } from './queue-harness.ts';

@@ -13,7 +13,7 @@ import {
 import { apiVersionsApi } from '../../../../proto/kafka/messages/connection.ts';
 import { metadataApi } from '../../../../proto/kafka/messages/records.ts';
 import { zeroUuid } from '../../../../proto/kafka/schema.ts';
-import { maxInt64 } from '../../../../proto/model/setting.ts';
+import { maxInt64 } from '../../../../proto/model/settings/setting.ts';
 import { errorsOf, type Family, type Sequence } from '../sequence.ts';
 
 const topicType = 2;

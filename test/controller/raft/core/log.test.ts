@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isUpToDate, type LogEntry, LogView } from '../../../../controller/raft/core/log.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { logIndex, term as makeTerm } from '../../../../proto/model/offset.ts';
 
 function entry(index: number, term: number): LogEntry {

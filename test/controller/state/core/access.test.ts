@@ -5,7 +5,7 @@ import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import { eachRecord, encodeRecords } from '../../../../proto/metadata/records.ts';
 import { replaySnapshot } from '../../../../proto/metadata/replay.ts';
 import { snapshotRecords } from '../../../../proto/metadata/snapshot.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { credentialForSaltedPassword } from '../../../../proto/security/scram-credentials.ts';
 import { after, clusterOf } from '../../../proto/metadata/metadata-builders.ts';
 import { acl } from '../../../support/acls.ts';

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../../proto/link/frame.ts';
 import { encodeHello } from '../../../../proto/link/hello.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import {
   type Accepted,
   acceptAll,

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { healthCheck } from '../../../../proto/rpc/grpc/health.ts';
 import type { GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';

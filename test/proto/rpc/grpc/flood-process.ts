@@ -7,7 +7,7 @@ import { gzipSync } from 'node:zlib';
 import { encodeFrameHead, encodeOpen, frameType } from '../../../../proto/link/frame.ts';
 import { encodeHello } from '../../../../proto/link/hello.ts';
 import { nodeId } from '../../../../proto/model/ids.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { testIdentity } from '../../link/link-world.ts';
 import { createTcpWorld } from '../../link/tcp-world.ts';
 import { chat, echo } from '../raw-methods.ts';

@@ -4,7 +4,7 @@ import type { Writable } from 'node:stream';
 import { Client, type ClientOptions, credentials } from '@grpc/grpc-js';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import type { GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
 import type { RpcStream } from '../../../../proto/runtime/rpc.ts';
 import { longLink } from '../../../support/rpc/long-link.ts';

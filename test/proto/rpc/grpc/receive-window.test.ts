@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { describe, expect, it } from 'vitest';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { ReceiveWindow, type WindowSession } from '../../../../proto/rpc/grpc/receive-window.ts';
 import { MemoryBudget } from '../../../../proto/runtime/memory-budget.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';

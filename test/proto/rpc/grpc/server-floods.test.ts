@@ -5,7 +5,7 @@ import { connect, type Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import type { GrpcServerOptions } from '../../../../proto/rpc/grpc/server.ts';
 import type { StreamHandler } from '../../../../proto/runtime/rpc.ts';
 import { chat, echo } from '../raw-methods.ts';

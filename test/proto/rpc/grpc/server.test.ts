@@ -4,7 +4,7 @@ import { constants } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { deflateSync, gzipSync } from 'node:zlib';
 import { afterEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import type { GrpcServerLimits } from '../../../../proto/rpc/grpc/server.ts';
 import type { RpcStream } from '../../../../proto/runtime/rpc.ts';

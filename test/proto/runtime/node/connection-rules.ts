@@ -1,7 +1,7 @@
 /** The rules of connection limits (S72), for the unit tests and the mutants. */
 import { deepStrictEqual, ok } from 'node:assert';
 import { EventEmitter } from 'node:events';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { limitConnections, slotOf } from '../../../../proto/runtime/node/connection-limits.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';

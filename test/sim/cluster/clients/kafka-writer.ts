@@ -7,7 +7,7 @@
 import { kafkaErrors } from '../../../../proto/kafka/error-codes.ts';
 import { initProducerIdApi, produceApi } from '../../../../proto/kafka/messages/records.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import type { SimCluster } from '../sim-cluster.ts';
 import { KafkaBrokers, kafkaErrorName } from './kafka-brokers.ts';

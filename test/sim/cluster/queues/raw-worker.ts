@@ -8,12 +8,15 @@ import {
   type ReceiveResponse,
   type RefusedRange,
 } from '../../../../proto/generated/highwater/v1/delivery.ts';
-import { totalLength } from '../../../../proto/model/buffer-retention.ts';
-import type { Acknowledgement, AcknowledgeType } from '../../../../proto/model/delivery.ts';
+import type {
+  Acknowledgement,
+  AcknowledgeType,
+} from '../../../../proto/model/coordination/delivery.ts';
 import { HighwaterError, isErrorCode } from '../../../../proto/model/errors.ts';
 import type { TopicIdPartition } from '../../../../proto/model/ids.ts';
 import { invariant } from '../../../../proto/model/invariant.ts';
 import type { Offset } from '../../../../proto/model/offset.ts';
+import { totalLength } from '../../../../proto/model/primitives/buffer-retention.ts';
 import { batchHeaders, crcMatches } from '../../../../proto/records/batch-header.ts';
 import { openBatch } from '../../../../proto/records/open-batch.ts';
 import type { RpcChannel, RpcConnector, UnaryMethod } from '../../../../proto/runtime/rpc.ts';

@@ -5,7 +5,10 @@ import { type Client, openClient } from '../../../../client/client.ts';
 import type { Producer } from '../../../../client/producer/producer.ts';
 import { topicNamed } from '../../../../proto/metadata/image.ts';
 import { queuesTopic } from '../../../../proto/metadata/topic-name.ts';
-import { type AcknowledgeType, deliverAtHeader } from '../../../../proto/model/delivery.ts';
+import {
+  type AcknowledgeType,
+  deliverAtHeader,
+} from '../../../../proto/model/coordination/delivery.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { internalPartition } from '../../../../proto/records/internal-partition.ts';

@@ -20,7 +20,7 @@ import {
   type MetadataImage,
   type TopicImage,
 } from '../../../../proto/metadata/image.ts';
-import type { AclOperation } from '../../../../proto/model/acls.ts';
+import type { AclOperation } from '../../../../proto/model/access/acls.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { partitionNumber, type TopicId } from '../../../../proto/model/ids.ts';
 import { offset, revision } from '../../../../proto/model/offset.ts';

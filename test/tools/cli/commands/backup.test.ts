@@ -9,7 +9,7 @@ import { groupService } from '../../../../proto/generated/highwater/v1/group.ts'
 import { queueService } from '../../../../proto/generated/highwater/v1/queue.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
-import { guardLockFor } from '../../../../proto/model/topic-state.ts';
+import { guardLockFor } from '../../../../proto/model/settings/topic-state.ts';
 import { setAttributes } from '../../../../proto/records/batch-header.ts';
 import { attributeBits } from '../../../../proto/records/batch-layout.ts';
 import { ClientRestoreTarget } from '../../../../tools/cli/restore-target.ts';

@@ -4,7 +4,7 @@ import type { MetadataImage } from '../../../../proto/metadata/image.ts';
 import { record } from '../../../../proto/metadata/records.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset } from '../../../../proto/model/offset.ts';
-import { runToEnd } from '../../../../proto/model/steps.ts';
+import { runToEnd } from '../../../../proto/model/primitives/steps.ts';
 import { ClusterRows, type ClusterSample } from '../../../../tools/console/server/cluster-rows.ts';
 import { applyMessage, emptyState } from '../../../../tools/console/web/core/cluster-state.ts';
 import { partitionHealth } from '../../../../tools/console/web/core/partition-health.ts';

@@ -3,6 +3,7 @@ import { get, request } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { createNodeConfig } from '../../../../broker/config/node-settings.ts';
 import {
   createHttpServer,
   type HttpServer,
@@ -12,7 +13,6 @@ import { AuditLog } from '../../../../broker/security/audit-log.ts';
 import { openAuthenticator } from '../../../../broker/security/authenticator.ts';
 import { connect } from '../../../../client/index.ts';
 import { emptyImage } from '../../../../proto/metadata/image.ts';
-import { createNodeConfig } from '../../../../proto/model/node-settings.ts';
 import { silentLogger } from '../../../../proto/runtime/logger.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';

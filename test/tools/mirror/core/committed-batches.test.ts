@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { BatchBuilder } from '../../../../proto/records/batch-builder.ts';
 import { setAttributes } from '../../../../proto/records/batch-header.ts';
 import { layout } from '../../../../proto/records/batch-layout.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { writeAll } from '../../../../proto/runtime/file-system.ts';
+import { writeAll } from '../../../../broker/storage/disk/file-system.ts';
 import { MemoryDisk } from '../../../../tools/testing/virtual/memory-disk.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { VirtualTime } from '../../../../tools/testing/virtual/virtual-time.ts';
@@ -8,7 +8,7 @@ import {
   errnoOf,
   fileSystemConformance,
   put,
-} from '../../../proto/runtime/file-system.conformance.ts';
+} from '../../../broker/storage/disk/file-system.conformance.ts';
 import {
   flipBit,
   rememberRange,

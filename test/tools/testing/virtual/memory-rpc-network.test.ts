@@ -1,5 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { chat, echo } from '../../../proto/rpc/raw-methods.ts';
 import { describeRpc } from '../../../proto/rpc/rpc.conformance.ts';
 import { failure, openChat, rejection, text } from '../../../proto/rpc/rpc-fixture.ts';

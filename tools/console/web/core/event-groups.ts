@@ -3,7 +3,7 @@
  * become one entry, so that a failover of a thousand partitions takes one line.
  */
 
-import { isSummarySubject } from '../../../../proto/console/event-subjects.ts';
+import { isSummarySubject } from '../../../../proto/model/cluster/event-subjects.ts';
 import type { EventRow } from '../../messages.ts';
 
 export interface EventGroup {

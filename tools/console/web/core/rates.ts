@@ -2,7 +2,7 @@
  * Computes cluster throughput and latency from the nodes' cumulative counters. A counter that
  * decreases is treated as reset by a restart.
  */
-import { latencyPercentile } from '../../../../proto/console/latency-buckets.ts';
+import { latencyPercentile } from '../../../../proto/model/cluster/latency-buckets.ts';
 import type { NodeRow, NodeStats } from '../../messages.ts';
 
 export interface RateSample {

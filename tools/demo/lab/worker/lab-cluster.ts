@@ -1,7 +1,7 @@
 /** The nodes, network and clients of one run of the lab, and what each of the user's actions does to them. */
 import { type Client, openClient } from '../../../../client/client.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import type { TopicConfig } from '../../../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../../../proto/model/settings/topic-config.ts';
 import { sleep } from '../../../../proto/runtime/sleep.ts';
 import type { Fact } from '../../../console/lesson-messages.ts';
 import { networkPresets } from '../../../testing/network.ts';

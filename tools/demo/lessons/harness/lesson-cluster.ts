@@ -14,7 +14,7 @@ import {
 } from '../../../../client/index.ts';
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import type { TopicPartition } from '../../../../proto/model/ids.ts';
-import type { TopicConfig } from '../../../../proto/model/topic-config.ts';
+import type { TopicConfig } from '../../../../proto/model/settings/topic-config.ts';
 import { GrpcConnector } from '../../../../proto/rpc/grpc/connector.ts';
 import { nodeClock } from '../../../../proto/runtime/node/node-clock.ts';
 import { nodeRandom } from '../../../../proto/runtime/node/node-random.ts';

@@ -8,7 +8,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { RunningNode } from '../../../../broker/main/node.ts';
 import type { NodeRuntime } from '../../../../broker/main/node-runtime.ts';
-import type { FileHandle, FileSystem } from '../../../../proto/runtime/file-system.ts';
+import type { FileHandle, FileSystem } from '../../../../broker/storage/disk/file-system.ts';
 import type { LogFields, Logger } from '../../../../proto/runtime/logger.ts';
 import { sharedNow } from '../../../shared/open-loop.ts';
 import type { NodeReport } from '../../recorder/cluster-recorder.ts';

@@ -3,7 +3,7 @@
  * end can consider the connection open after the other has dropped it. An end closes when its
  * keepalive times out, and a packet to a closed end triggers a reset.
  */
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import type { Clock } from '../../../../proto/runtime/clock.ts';
 
 /** A call that is notified when its connection is lost. */

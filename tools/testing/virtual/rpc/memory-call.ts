@@ -1,6 +1,6 @@
 /** The client and server transports of a simulated call, connected by packets on virtual time. */
 
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import type { RpcStatus } from '../../../../proto/rpc/status.ts';
 import type {
   AcceptCall,

@@ -6,7 +6,7 @@
  * break connections, and crash hosts.
  */
 import { HighwaterError } from '../../../../proto/model/errors.ts';
-import { limits } from '../../../../proto/model/limits.ts';
+import { limits } from '../../../../proto/model/limits/limits.ts';
 import { CallAcceptor, HandlerTable } from '../../../../proto/rpc/call-acceptor.ts';
 import { CallChannel } from '../../../../proto/rpc/channel.ts';
 import type { RpcStatus } from '../../../../proto/rpc/status.ts';

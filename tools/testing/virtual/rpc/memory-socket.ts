@@ -1,6 +1,6 @@
 /** Byte sockets on a simulated TCP connection. */
 
-import { copyUnpooled } from '../../../../proto/model/buffer-retention.ts';
+import { copyUnpooled } from '../../../../proto/model/primitives/buffer-retention.ts';
 import type { ByteSocket, SocketHandlers } from '../../../../proto/runtime/socket.ts';
 import type { ConnectionEnd } from './connection-end.ts';
 

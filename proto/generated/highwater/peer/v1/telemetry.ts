@@ -158,7 +158,7 @@ export interface TrafficTotals {
   readonly producedBytes: number;
   readonly producedRecords: number;
   readonly fetchedBytes: number;
-  /** Histogram of produce latencies. The buckets are in proto/console/latency-buckets.ts. */
+  /** Histogram of produce latencies. The buckets are in proto/model/cluster/latency-buckets.ts. */
   readonly produceMs: readonly number[];
 }
 

@@ -3,7 +3,7 @@ import {
   decodeSubscription,
   encodeSubscription,
 } from '../../../../../broker/coordinator/group/core/consumer-protocol.ts';
-import { limits } from '../../../../../proto/model/limits.ts';
+import { limits } from '../../../../../proto/model/limits/limits.ts';
 
 function emptyNames(count: number): Buffer {
   const bytes = Buffer.alloc(10 + 2 * count);

@@ -9,7 +9,7 @@ import {
   replayLockRecord,
 } from '../../../../../broker/coordinator/lock/core/lock-table.ts';
 import { lockMachine } from '../../../../../broker/coordinator/lock/lock-machine.ts';
-import { limits } from '../../../../../proto/model/limits.ts';
+import { limits } from '../../../../../proto/model/limits/limits.ts';
 
 const name = 'indexer';
 

@@ -15,10 +15,10 @@ import {
   type Transition,
 } from '../../../../../broker/coordinator/transaction/core/transitions.ts';
 import { TransactionTable } from '../../../../../broker/coordinator/transaction/transaction-table.ts';
+import { anonymousTransactionPrefix } from '../../../../../proto/model/coordination/transactional-id.ts';
 import { producerId } from '../../../../../proto/model/ids.ts';
-import { limits } from '../../../../../proto/model/limits.ts';
+import { limits } from '../../../../../proto/model/limits/limits.ts';
 import { producerEpoch } from '../../../../../proto/model/offset.ts';
-import { anonymousTransactionPrefix } from '../../../../../proto/model/transactional-id.ts';
 
 const context = { wallMs: 0, maxEpoch: 3, freshProducerId: producerId(2) };
 const participant = { kind: 'group', key: 'g' } as const;

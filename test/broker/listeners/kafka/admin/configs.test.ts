@@ -6,8 +6,8 @@ import {
   incrementalAlterConfigsApi,
   listConfigResourcesApi,
 } from '../../../../../proto/kafka/messages/admin.ts';
-import { leaderRateSetting } from '../../../../../proto/model/broker-settings.ts';
-import { maxInt64 } from '../../../../../proto/model/setting.ts';
+import { leaderRateSetting } from '../../../../../proto/model/settings/broker-settings.ts';
+import { maxInt64 } from '../../../../../proto/model/settings/setting.ts';
 import { type AdminFixture, adminFixture, errorName } from './admin-fixture.ts';
 
 let admin: AdminFixture;

@@ -9,7 +9,7 @@ import {
 import {
   followerRateSetting,
   leaderRateSetting,
-} from '../../../../../proto/model/broker-settings.ts';
+} from '../../../../../proto/model/settings/broker-settings.ts';
 import { type AdminFixture, adminFixture, errorName } from './admin-fixture.ts';
 
 let admin: AdminFixture;

@@ -18,7 +18,7 @@ import { deltaBetween } from '../../../../../proto/metadata/delta.ts';
 import { rackSpread } from '../../../../../proto/metadata/racks.ts';
 import { record } from '../../../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../../../proto/model/ids.ts';
-import { runToEnd } from '../../../../../proto/model/steps.ts';
+import { runToEnd } from '../../../../../proto/model/primitives/steps.ts';
 import { DecisionWorld } from '../../decision-world.ts';
 
 const delayMs = 1_000;

@@ -7,7 +7,7 @@ import type { CreateTopic } from '../../../../../controller/state/core/topics/to
 import type { BrokerImage, MetadataImage } from '../../../../../proto/metadata/image.ts';
 import { nodeId } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset } from '../../../../../proto/model/offset.ts';
-import { readTopicSettings } from '../../../../../proto/model/topic-settings.ts';
+import { readTopicSettings } from '../../../../../proto/model/settings/topic-settings.ts';
 import { DecisionWorld } from '../../decision-world.ts';
 
 /** A cluster whose brokers are in these racks. */

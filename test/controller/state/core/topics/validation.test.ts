@@ -4,9 +4,9 @@ import { decideReassignment } from '../../../../../controller/state/core/reassig
 import { decideAddPartitions } from '../../../../../controller/state/core/topics/topics.ts';
 import { encodeRecords, record } from '../../../../../proto/metadata/records.ts';
 import { nodeId, partitionNumber } from '../../../../../proto/model/ids.ts';
-import { limits } from '../../../../../proto/model/limits.ts';
+import { limits } from '../../../../../proto/model/limits/limits.ts';
 import { leaderEpoch, partitionEpoch, revision } from '../../../../../proto/model/offset.ts';
-import { acceptedTopicSettings } from '../../../../../proto/model/topic-settings.ts';
+import { acceptedTopicSettings } from '../../../../../proto/model/settings/topic-settings.ts';
 import { nodes, state, theTopic } from '../../../../proto/metadata/metadata-builders.ts';
 import { DecisionWorld, rejection } from '../../decision-world.ts';
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { summarySubject } from '../../../../../proto/console/event-subjects.ts';
+import { summarySubject } from '../../../../../proto/model/cluster/event-subjects.ts';
 import {
   formatEventKind,
   groupEvents,
