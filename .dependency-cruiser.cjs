@@ -156,7 +156,7 @@ const layers = [
     'pages-run-in-a-browser',
     'A page may import no Node module, and no package but preact and uplot, even indirectly.',
     { path: pages },
-    { reachable: true, pathNot: '^(tools/|proto/(model|console)/|node_modules/(preact|uplot)/)' },
+    { reachable: true, pathNot: '^(tools/|proto/model/|node_modules/(preact|uplot)/)' },
   ),
   forbid(
     'no-imports-of-pages',
@@ -181,16 +181,22 @@ const purity = [
       path: product,
       pathNot: [
         '/core/',
-        '^proto/(model|metadata|records|console)/',
+        '^proto/(model|metadata|records|generated)/',
         '^tools/(console|demo/lab)/(.*messages|scenario)\\.ts$',
       ],
     },
   ),
   forbid(
+    'core-imports-no-codecs',
+    'A core may name the types of generated messages. Its driver encodes them.',
+    { path: '^(broker|controller|client|tools)/.*core/' },
+    { path: '^proto/generated/', dependencyTypesNot: ['type-only'] },
+  ),
+  forbid(
     'model-is-pure',
-    'proto/{model,metadata,console} may import only each other and generated code.',
-    { path: '^proto/(model|metadata|console)/' },
-    { pathNot: '^proto/(model|metadata|console|generated)/' },
+    'proto/{model,metadata} may import only each other and generated code.',
+    { path: '^proto/(model|metadata)/' },
+    { pathNot: '^proto/(model|metadata|generated)/' },
   ),
 ];
 

@@ -9,10 +9,10 @@
  * - The horizon and the lock epoch only increase.
  */
 
+import type { Catalog, PointEntry } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { recoveryEpochJump } from '../../../proto/metadata/quorum-recovery.ts';
 import { HighwaterError } from '../../../proto/model/errors.ts';
 import type { ClusterId } from '../../../proto/model/ids.ts';
-import type { Catalog, PointEntry } from '../../../proto/model/recovery-point.ts';
 
 /** Beyond this many, older points are spaced further apart. */
 const maxPoints = 1_000;

@@ -1,7 +1,7 @@
 /** Decides whether the copy of a compacted partition can be continued. */
 
+import type { LogCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { epochsSpanQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
-import type { LogCopy } from '../../../proto/model/recovery-point.ts';
 
 /** The leader's log, and the settings that apply to it. */
 export interface CopiedLog {

@@ -1,11 +1,11 @@
 /** Decides what a recovery point has of the metadata. */
 
+import type { TopicCopy } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import { targetReplicas } from '../../../proto/metadata/eligibility.ts';
 import { emptyImage, type MetadataImage, type TopicImage } from '../../../proto/metadata/image.ts';
 import type { MetadataRecord, RecordKind } from '../../../proto/metadata/records.ts';
 import { snapshotRecords } from '../../../proto/metadata/snapshot.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import type { TopicCopy } from '../../../proto/model/recovery-point.ts';
 import { allBrokers } from '../../../proto/model/settings/broker-settings.ts';
 import { backsUpRecords } from '../../../proto/model/settings/topic-settings.ts';
 import { topicState } from '../../../proto/model/settings/topic-state.ts';

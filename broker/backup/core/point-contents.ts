@@ -6,9 +6,14 @@
  * its outputs in a gap. A partial point therefore keeps that point's progress, and its inputs (S86).
  */
 
+import type {
+  Gap,
+  LogRange,
+  PointRoot,
+  ShardCopy,
+} from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import type { TopicImage } from '../../../proto/metadata/image.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { Gap, LogRange, PointRoot, ShardCopy } from '../../../proto/model/recovery-point.ts';
 import { holdsProgress } from '../../../proto/model/settings/topic-settings.ts';
 import { isBackedUp, isListed } from './metadata-copy.ts';
 import { type Point, rangeKey } from './recovery-point.ts';

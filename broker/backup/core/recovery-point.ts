@@ -6,11 +6,15 @@
  * That holds however old the catalog is: neither a clock nor a former owner can cause a wrong removal.
  */
 
+import type {
+  LogRange,
+  PointEntry,
+  PointRoot,
+} from '../../../proto/generated/highwater/backup/v1/copies.ts';
+import type { Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { spansQuorumRecovery } from '../../../proto/metadata/quorum-recovery.ts';
 import type { TopicIdPartition } from '../../../proto/model/ids.ts';
-import type { Manifest } from '../../../proto/model/manifest.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
-import type { LogRange, PointEntry, PointRoot } from '../../../proto/model/recovery-point.ts';
 import { isClaimed } from '../../tiering/core/manifest.ts';
 import { holdReasons } from './catalog.ts';
 

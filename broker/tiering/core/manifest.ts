@@ -9,8 +9,8 @@
  * - An object is listed first by the version whose sequence is in its name, or never.
  */
 
+import type { Extent, Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { invariant } from '../../../proto/model/invariant.ts';
-import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { type Offset, offset, revision } from '../../../proto/model/offset.ts';
 import { beginEpoch, type EpochHistory, trimEpochs } from '../../storage/core/epoch-history.ts';
 

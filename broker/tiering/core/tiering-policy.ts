@@ -1,6 +1,6 @@
 /** Decides what a leader uploads next, and what may be deleted from the disks and the bucket. */
 
-import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
+import type { Extent, Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { type Offset, offset } from '../../../proto/model/offset.ts';
 import type { TopicSettings } from '../../../proto/model/settings/topic-settings.ts';
 import { type EpochHistory, epochAt } from '../../storage/core/epoch-history.ts';

@@ -6,8 +6,8 @@ import {
   emptyManifest,
   type ManifestWriter,
 } from '../../../broker/tiering/core/manifest.ts';
+import type { Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
-import type { Manifest } from '../../../proto/model/manifest.ts';
 import { leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
 import { stampBatch } from '../../../proto/records/batch-header.ts';
 import { encodeMarker } from '../../../proto/records/control-batch.ts';

@@ -4,7 +4,7 @@
  */
 import type { PointChoice } from '../../../broker/backup/restore-source.ts';
 import type { Client } from '../../../client/client.ts';
-import type { Catalog, PointEntry } from '../../../proto/model/recovery-point.ts';
+import type { Catalog, PointEntry } from '../../../proto/generated/highwater/backup/v1/copies.ts';
 import type { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { type BucketBehavior, promptResponse } from '../../support/runtime/memory-bucket.ts';
 import { ClusterFaults } from '../cluster/faults.ts';

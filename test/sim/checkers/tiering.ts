@@ -8,6 +8,7 @@ import {
 } from '../../../broker/tiering/bucket-format.ts';
 import { extentsFrom } from '../../../broker/tiering/core/manifest.ts';
 import { PartitionBucket } from '../../../broker/tiering/partition-bucket.ts';
+import type { Extent, Manifest } from '../../../proto/generated/highwater/tiering/v1/bucket.ts';
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import {
   partitionNumber,
@@ -15,7 +16,6 @@ import {
   type TopicIdPartition,
   topicId,
 } from '../../../proto/model/ids.ts';
-import type { Extent, Manifest } from '../../../proto/model/manifest.ts';
 import { batchHeaders } from '../../../proto/records/batch-header.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
 import { queueTopics } from '../cluster/variants/queues.ts';

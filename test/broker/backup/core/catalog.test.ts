@@ -7,8 +7,11 @@ import {
   setHold,
   takeOver,
 } from '../../../../broker/backup/core/catalog.ts';
+import type {
+  Catalog,
+  PointEntry,
+} from '../../../../proto/generated/highwater/backup/v1/copies.ts';
 import { clusterId } from '../../../../proto/model/ids.ts';
-import type { Catalog, PointEntry } from '../../../../proto/model/recovery-point.ts';
 import { uuid } from '../../../proto/metadata/metadata-builders.ts';
 
 const [owner, successor] = [clusterId(uuid(1)), clusterId(uuid(2))];

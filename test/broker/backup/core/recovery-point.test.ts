@@ -1,10 +1,13 @@
 import { describe, expect, it } from 'vitest';
 import { indexRanges } from '../../../../broker/backup/backup-bucket.ts';
 import { findLoss, Garbage, type Point } from '../../../../broker/backup/core/recovery-point.ts';
+import type {
+  LogRange,
+  PointRoot,
+} from '../../../../proto/generated/highwater/backup/v1/copies.ts';
 import { recoveryRevisionJump } from '../../../../proto/metadata/quorum-recovery.ts';
 import { partitionNumber, topicId } from '../../../../proto/model/ids.ts';
 import { offset, revision } from '../../../../proto/model/offset.ts';
-import type { LogRange, PointRoot } from '../../../../proto/model/recovery-point.ts';
 import { uuid } from '../../../proto/metadata/metadata-builders.ts';
 import { manifestWriter, sampleManifest } from '../../tiering/fixtures.ts';
 

@@ -1,5 +1,5 @@
 /** The overview page: cluster health, nodes, partitions, recent events and traffic charts. */
-import { storageNotes, storageProblems } from '../../../../proto/console/storage-findings.ts';
+import { storageNotes, storageProblems } from '../../../../proto/model/cluster/storage-findings.ts';
 import { EventList } from '../components/event-list.tsx';
 import { Toggle } from '../components/forms.tsx';
 import {
