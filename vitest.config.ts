@@ -1,7 +1,7 @@
 /** The test suites. A file's folder or suffix decides which one it belongs to: see docs/testing.md. */
 import { defineConfig } from 'vitest/config';
 import type { ProjectConfig } from 'vitest/node';
-import { reportSkippedTests } from './test/release/skip-reporter.ts';
+import { reportSkippedTests } from './test/support/release/skip-reporter.ts';
 
 const minute = 60_000;
 
@@ -17,6 +17,8 @@ const folderSuites = {
   upgrade: 25 * minute,
   soak: 75 * minute,
 };
+const folderOf = (name: string): string =>
+  ({ compat: 'test/compat', disks: 'test/faults/disks' })[name] ?? `test/system/${name}`;
 const slowFiles = 'test/**/*.slow.test.ts';
 const isolatedFiles = 'test/**/*.isolated.test.ts';
 
@@ -42,7 +44,11 @@ export default defineConfig({
     maxWorkers: 2,
     projects: [
       suite('fast', 'test/**/*.test.ts', {
-        exclude: [`test/{${Object.keys(folderSuites).join()}}/**`, slowFiles, isolatedFiles],
+        exclude: [
+          ...Object.keys(folderSuites).map((name) => `${folderOf(name)}/**`),
+          slowFiles,
+          isolatedFiles,
+        ],
         // Files share a process, because reloading the modules for each doubles the run time.
         isolate: false,
       }),
@@ -50,7 +56,7 @@ export default defineConfig({
       suite('slow', slowFiles, { isolate: false, testTimeout: 5 * minute }),
       // These run one file at a time, because one cluster of processes keeps two cores busy.
       ...Object.entries(folderSuites).map(([name, testTimeout]) =>
-        suite(name, `test/${name}/**/*.test.ts`, { testTimeout, fileParallelism: false }),
+        suite(name, `${folderOf(name)}/**/*.test.ts`, { testTimeout, fileParallelism: false }),
       ),
     ],
   },

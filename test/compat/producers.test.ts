@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { type Client, connect } from '../../client/index.ts';
 import { packagePath } from '../../proto/runtime/node/package-files.ts';
 import { ProcessCluster } from '../../tools/testing/process-cluster.ts';
-import { readFinalLog } from '../chaos/workloads/optional-workload.ts';
+import { readFinalLog } from '../faults/chaos/workloads/optional-workload.ts';
 import { installPython, runCommand, skipWithout } from './toolchains.ts';
 
 const patient = { timeout: 30_000 };

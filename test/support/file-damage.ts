@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { type FuzzRandom, oneOf } from '../fuzz/random.ts';
+import { type FuzzRandom, oneOf } from '../faults/fuzz/random.ts';
 
 export interface DamageTarget {
   /** The node's data directory. */

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { decodeMessage, encodeMessage } from '../../../controller/raft/codec.ts';
 import type { Envelope, MessageBody } from '../../../controller/raft/core/messages.ts';
 import { logIndex, term as makeTerm } from '../../../proto/model/offset.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
+import { voterOf } from './scenarios/core-cluster.ts';
 
 const last = { index: logIndex(7), term: makeTerm(3) };
 const voters = [voterOf(1), voterOf(2)];

@@ -3,7 +3,7 @@ import type { RaftEvent } from '../../../controller/raft/core/effects.ts';
 import { QuorumEventLog } from '../../../controller/raft/event-log.ts';
 import { logIndex, term } from '../../../proto/model/offset.ts';
 import { type Logger, silentLogger } from '../../../proto/runtime/logger.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
+import { voterOf } from './scenarios/core-cluster.ts';
 
 describe('QuorumEventLog', () => {
   it('logs repeated campaigns only once until a leader is known', () => {

@@ -13,11 +13,11 @@ import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
 import { VirtualTime } from '../../../tools/testing/virtual/virtual-time.ts';
 import { testIdentity, type WorldNode } from '../../proto/link/link-world.ts';
 import { createMemoryWorld, type MemoryWorld } from '../../proto/link/memory-world.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { HashMachine } from '../../sim/quorum/hash-machine.ts';
 import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';
 import { type LinkedMember, leaderOf, startMember, stopMember, voterAt } from './linked-member.ts';
+import { voterOf } from './scenarios/core-cluster.ts';
 
 /** A transport with no peers. */
 const nullTransport: QuorumTransport = { start() {}, setPeers() {}, send() {}, close() {} };

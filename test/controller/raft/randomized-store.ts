@@ -16,8 +16,8 @@ import { crc32c } from '../../../proto/records/crc32c.ts';
 import type { KeyValueChange, KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
 import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';
+import { voterOf } from './scenarios/core-cluster.ts';
 
 interface Acknowledged {
   readonly snapshot: Snapshot | undefined;

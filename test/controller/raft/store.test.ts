@@ -14,9 +14,9 @@ import { crc32c } from '../../../proto/records/crc32c.ts';
 import type { KeyValueStore } from '../../../proto/runtime/key-value.ts';
 import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
 import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
 import { bootstrapQuorum } from './bootstrap-quorum.ts';
 import { runRandomizedStore } from './randomized-store.ts';
+import { voterOf } from './scenarios/core-cluster.ts';
 
 function openKeyValues(storage: MemoryKeyValueStorage): Promise<KeyValueStore> {
   return storage.mount().open('meta', { durability: 'synced', tables: quorumTables });

@@ -6,7 +6,7 @@ import { bootstrapCluster } from '../../../controller/state/bootstrap.ts';
 import { clusterId } from '../../../proto/model/ids.ts';
 import { MemoryKeyValueStorage } from '../../../tools/testing/virtual/memory-key-value.ts';
 import { uuid } from '../../proto/metadata/metadata-builders.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
+import { voterOf } from '../raft/scenarios/core-cluster.ts';
 
 describe('bootstrapCluster', () => {
   it('writes a log with which the first voter campaigns almost immediately', async () => {

@@ -48,8 +48,8 @@ import {
   topicId,
 } from '../../../proto/model/ids.ts';
 import { brokerEpoch, leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
+import { Violation } from '../../broker/replication/scenarios/violation.ts';
 import { clusterOf, uuid } from '../../proto/metadata/metadata-builders.ts';
-import { Violation } from '../../scenario/replication/violation.ts';
 
 type ReportedLog = { readonly verified: number; readonly end: number; readonly suspect: boolean };
 

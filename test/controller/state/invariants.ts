@@ -1,7 +1,7 @@
 import { partitionMinIsr } from '../../../proto/metadata/eligibility.ts';
 import type { MetadataImage } from '../../../proto/metadata/image.ts';
 import type { PartitionState } from '../../../proto/metadata/records.ts';
-import { Violation } from '../../scenario/replication/violation.ts';
+import { Violation } from '../../broker/replication/scenarios/violation.ts';
 
 /** Checks invariants S9 and S10 over a series of images, independently of the product's checks. */
 export class InvariantChecker {

@@ -18,7 +18,7 @@ import {
   topicWith,
   uuid,
 } from '../../proto/metadata/metadata-builders.ts';
-import { voterOf } from '../../scenario/raft/core-cluster.ts';
+import { voterOf } from '../raft/scenarios/core-cluster.ts';
 
 const unfenced = [1, 2, 3].map((id) =>
   record('brokerUnfenced', { nodeId: nodeId(id), brokerEpoch: brokerEpoch(3) }),

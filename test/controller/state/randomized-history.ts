@@ -11,7 +11,7 @@ import type { PartitionState } from '../../../proto/metadata/records.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import type { BrokerEpoch } from '../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../tools/testing/virtual/seeded-random.ts';
-import { Violation } from '../../scenario/replication/violation.ts';
+import { Violation } from '../../broker/replication/scenarios/violation.ts';
 import { DecisionWorld } from './decision-world.ts';
 import { InvariantChecker } from './invariants.ts';
 import { type Draw, decideDraw } from './random-cluster.ts';

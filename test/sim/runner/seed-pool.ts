@@ -4,7 +4,7 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { availableParallelism, constants, setPriority } from 'node:os';
-import { bundleMutant, importMutant } from '../../mutants/mutants.ts';
+import { bundleMutant, importMutant } from '../../faults/mutants/mutants.ts';
 import { nothingLeftOut } from '../cluster/reduction.ts';
 import {
   replayCommand,

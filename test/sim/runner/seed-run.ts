@@ -9,7 +9,7 @@ import type { RunResult } from '../world.ts';
 
 export interface SeedRun {
   readonly of: 'cluster' | 'quorum' | 'backup' | 'damage';
-  /** The name of a mutant from test/mutants. The caller must load this module with it applied. */
+  /** The name of a mutant from test/faults/mutants. The caller must load this module with it applied. */
   readonly mutant: string | undefined;
   readonly variants: readonly Variant[];
   readonly reduction: Reduction;

@@ -1,7 +1,7 @@
 /** The scenario of a cluster at a retired feature level, shared by a test and a mutant. */
 import { ok, strictEqual } from 'node:assert';
 import { readCheckedFile, writeCheckedFile } from '../../../broker/storage/checked-file.ts';
-import { finalizeIfRetired } from '../../golden/retired-level.ts';
+import { finalizeIfRetired } from '../../formats/golden/retired-level.ts';
 import { connectClient, createCluster } from './setup.ts';
 
 /** Afterwards both nodes replay the metadata from its start, and so pass through level 1. */

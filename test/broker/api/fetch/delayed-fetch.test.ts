@@ -7,7 +7,7 @@ import {
 import { limits } from '../../../../proto/model/limits/limits.ts';
 import { offset } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
-import { oneOf } from '../../../fuzz/random.ts';
+import { oneOf } from '../../../faults/fuzz/random.ts';
 import { noPeers } from '../../../support/no-peers.ts';
 import { hang, onOperation } from '../../../support/runtime/disk-faults.ts';
 import { startLeader } from '../../replication/support/leader-fixture.ts';

@@ -26,7 +26,7 @@ import { nodeId } from '../../../../proto/model/ids.ts';
 import { brokerEpoch, revision, term } from '../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
 import { clusterOf } from '../../../proto/metadata/metadata-builders.ts';
-import { Violation } from '../../../scenario/replication/violation.ts';
+import { Violation } from '../../replication/scenarios/violation.ts';
 
 const sessionMs = 2_000;
 const image = clusterOf(1);

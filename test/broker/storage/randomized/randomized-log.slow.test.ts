@@ -2,7 +2,7 @@
  * Runs random appends, reads, truncations, deletions, disk faults and crashes against a reference
  * model. A log must keep everything that it reported as stored, and nothing that was not appended.
  *
- * Replay a failing seed with `SEED=n npx vitest run randomized-log`. test/soak runs more seeds.
+ * Replay a failing seed with `SEED=n npx vitest run randomized-log`. test/system/soak runs more seeds.
  */
 import { test } from 'vitest';
 import { expectReached, runLogSeeds } from './seeds.ts';

@@ -7,7 +7,7 @@ import { PartitionQueue } from '../../../../client/producer/core/partition-queue
 import { HighwaterError } from '../../../../proto/model/errors.ts';
 import { limits } from '../../../../proto/model/limits/limits.ts';
 import { SeededRandom } from '../../../../tools/testing/virtual/seeded-random.ts';
-import { Violation } from '../../../scenario/replication/violation.ts';
+import { Violation } from '../../../broker/replication/scenarios/violation.ts';
 import { QueueHarness } from './queue-harness.ts';
 
 const errorCodes = ['NOT_LEADER', 'NOT_ENOUGH_REPLICAS', 'RECORD_TOO_LARGE'] as const;

@@ -5,7 +5,7 @@ import type { MessageBody } from '../../../../controller/raft/core/messages.ts';
 import { createMember, step } from '../../../../controller/raft/core/raft.ts';
 import { raftTiming } from '../../../../controller/raft/timing.ts';
 import { logIndex, term as makeTerm } from '../../../../proto/model/offset.ts';
-import { diskWith, voterOf } from '../../../scenario/raft/core-cluster.ts';
+import { diskWith, voterOf } from '../scenarios/core-cluster.ts';
 
 const small = fc.nat(6);
 const position = fc.record({ index: small.map(logIndex), term: small.map(makeTerm) });

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Envelope } from '../../../../controller/raft/core/messages.ts';
 import { logIndex } from '../../../../proto/model/offset.ts';
 import { crc32c } from '../../../../proto/records/crc32c.ts';
-import { CoreCluster, voterOf } from '../../../scenario/raft/core-cluster.ts';
+import { CoreCluster, voterOf } from '../scenarios/core-cluster.ts';
 
 const isChunk = ({ body }: Envelope): boolean => body.kind === 'snapshot-chunk';
 const withoutThird = (from: number, to: number): boolean => from !== 3 && to !== 3;

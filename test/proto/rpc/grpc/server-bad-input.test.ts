@@ -5,7 +5,7 @@ import { gzipSync } from 'node:zlib';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { RpcChannel } from '../../../../proto/runtime/rpc.ts';
-import { seededRandom } from '../../../fuzz/random.ts';
+import { seededRandom } from '../../../faults/fuzz/random.ts';
 import { chat, echo } from '../raw-methods.ts';
 import { text, timeoutMs } from '../rpc-fixture.ts';
 import { StreamProbe } from '../stream-probe.ts';

@@ -21,7 +21,7 @@ import { topicCatalog } from '../../../../../broker/coordinator/group/subscripti
 import { type PartitionKey, producerId } from '../../../../../proto/model/ids.ts';
 import { leaderEpoch, offset, producerEpoch } from '../../../../../proto/model/offset.ts';
 import { SeededRandom } from '../../../../../tools/testing/virtual/seeded-random.ts';
-import { Violation } from '../../../../scenario/replication/violation.ts';
+import { Violation } from '../../../replication/scenarios/violation.ts';
 import { imageWithTopics, joinRequest } from '../group-builders.ts';
 
 /** A message from a member. Messages on one stream arrive in order. */

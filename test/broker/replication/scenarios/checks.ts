@@ -1,0 +1,297 @@
+/** The safety invariants of a test world, numbered as in docs/rules.md. */
+
+import type { Effect, Receipt } from '../../../../broker/replication/core/effects.ts';
+import { decideRead, latestOffset } from '../../../../broker/replication/core/reading.ts';
+import type { Acks } from '../../../../proto/model/acks.ts';
+import type { NodeId } from '../../../../proto/model/ids.ts';
+import { leaderEpoch, offset } from '../../../../proto/model/offset.ts';
+import { Violation } from './violation.ts';
+import type { AckedRecord, SessionToken, TestBroker, World } from './world-state.ts';
+
+/** S14: when a record is acknowledged, every replica that its acks level requires has stored it. */
+export function onAck(
+  world: World,
+  broker: TestBroker,
+  { id, acks }: { id: number; acks: Acks },
+  receipt: Receipt,
+): void {
+  const at = receipt.baseOffset;
+  if (world.options.isOverBudget === true) return;
+  world.trace?.push(`${broker.node}: ack ${acks} of ${id} at ${at}`);
+  if (broker.records[at]?.id !== id)
+    throw new Violation(`record ${id} acked at wrong offset ${at}`);
+  if (broker.storedEnd <= at && acks !== 'none') throw new Violation(`S14 unflushed ack of ${id}`);
+  if (!broker.core.isLeaseHeld && (acks === 'none' || acks === 'leader')) {
+    throw new Violation(`S25 ack of ${id} without a lease`);
+  }
+  keepToken(world, { id, at, epoch: receipt.leaderEpoch });
+  if (receipt.isFallback || acks === 'none' || acks === 'leader') return;
+  const { role } = broker.core;
+  if (role.kind !== 'leader') throw new Violation('S14 ack by a node that does not lead');
+  const holders = world.brokers.filter(
+    (other) => other.records[at]?.id === id && other.storedEnd > at,
+  );
+  const lost = world.brokers.filter((other) => other.hasLostStorage);
+  if (acks === 'all') {
+    const isr = role.pending?.maximalIsr ?? role.committed.isr;
+    const lacking = isr.filter((node) => !holders.some((holder) => holder.node === node));
+    const blamed = lacking.filter((node) => world.brokers[node - 1]?.hasLostStorage !== true);
+    if (blamed.length > 0) throw new Violation(`S14 ack of ${id}, not stored by ${blamed.join()}`);
+    if (broker.core.watermark <= at) throw new Violation(`S14 ack of ${id} above the watermark`);
+  } else if (holders.length + lost.length < world.options.semiSyncReplicas) {
+    throw new Violation(`S14 semi-sync ack of ${id} with ${holders.length} holders`);
+  }
+  const known = world.ghost.acks.some((ack) => ack.id === id && ack.acks === acks);
+  if (known) return;
+  // The leader may have counted a report from before that disk was lost.
+  const lostBy = new Set(lost.map(({ node }) => node));
+  world.ghost.acks.push({ id, at, acks, lostBy });
+}
+
+/** S8, S16: a record visible to readers must be as durable as one acknowledged with acks=all. */
+export function onWatermark(world: World, broker: TestBroker): void {
+  const { role, watermark } = broker.core;
+  if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
+  world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, watermark);
+  for (let at = 0; at < watermark; at++) {
+    const id = broker.records[at]?.id ?? 0;
+    if (world.ghost.acks.some((ack) => ack.id === id && ack.acks === 'all')) continue;
+    const lost = world.brokers.filter((other) => other.hasLostStorage).map(({ node }) => node);
+    world.ghost.acks.push({ id, at, acks: 'all', lostBy: new Set(lost) });
+  }
+}
+
+/** S1, S9: each epoch has one leader, which has every record whose guarantee still applies. */
+export function onBecameLeader(world: World, broker: TestBroker): void {
+  const { role } = broker.core;
+  if (role.kind !== 'leader' || world.options.isOverBudget === true) return;
+  const before = world.ghost.leaders.get(role.epoch);
+  if (before !== undefined) throw new Violation(`S9 epoch ${role.epoch} led twice`);
+  world.ghost.leaders.set(role.epoch, broker.node);
+  // Ignore a broker that learns late about an epoch that is already over.
+  if (role.epoch !== world.controller.leaderEpoch) return;
+  for (const ack of world.ghost.acks) {
+    if (!isGuaranteed(world, ack) || broker.records[ack.at]?.id === ack.id) continue;
+    throw new Violation(
+      `S1 leader ${broker.node} of epoch ${role.epoch} lacks ${ack.id}, acked at ${ack.acks}`,
+    );
+  }
+}
+
+/** S12: committed records are never truncated. Within the fault budget, no replica even halts. */
+export function onTruncation(world: World, node: NodeId, effect: TruncationEffect): void {
+  const isOverBudget = world.options.isOverBudget === true;
+  if (effect.kind === 'halt' && !isOverBudget) {
+    throw new Violation(
+      `S12 node ${node} would truncate to ${effect.truncateTo}, below its watermark`,
+    );
+  }
+  if (effect.kind === 'truncate' && effect.keepCopy) {
+    throw new Violation(`S12 node ${node} truncated to ${effect.to}, below its watermark`);
+  }
+}
+
+type TruncationEffect = Extract<Effect, { kind: 'halt' | 'truncate' }>;
+
+/** Runs after every action. */
+export function checkWorld(world: World): void {
+  if (world.options.isOverBudget === true) return;
+  for (const broker of world.brokers) {
+    const { core } = broker;
+    if (!broker.isUp) continue;
+    if (core.watermark > core.log.end) throw new Violation(`S8 watermark above end`);
+    if (core.log.end !== (broker.truncation?.to ?? broker.records.length))
+      throw new Violation('the log end offset in the core differs from the disk');
+    if (core.role.kind === 'leader') {
+      world.ghost.trueWatermark = Math.max(world.ghost.trueWatermark, core.watermark);
+    }
+  }
+  checkLogMatching(world);
+  checkCandidates(world);
+  checkNoGlobalLoss(world);
+  checkSemiSyncMembers(world);
+  checkServing(world);
+  checkReaders(world);
+}
+
+/** B3.12: an unfenced broker has applied the metadata up to its registration. */
+function checkServing({ brokers, controller: { production } }: World): void {
+  if (production === undefined) return;
+  for (const { node, isUp, core, applied } of brokers) {
+    const known = production.image.brokers.get(node);
+    if (!isUp || known?.state !== 'active' || known.brokerEpoch !== core.brokerEpoch) continue;
+    if ((production.revisions[applied - 1] ?? 0) < core.brokerEpoch) {
+      throw new Violation(`B3.12 broker ${node} serves and has not applied its registration`);
+    }
+  }
+}
+
+/** S6, S7: the same offset and epoch mean the same record, with the same records before it. */
+function checkLogMatching(world: World): void {
+  const [first, ...rest] = world.brokers;
+  let reference = first;
+  for (const broker of rest) {
+    if (reference === undefined) return;
+    const length = Math.min(reference.records.length, broker.records.length);
+    let isSamePrefix = true;
+    for (let at = 0; at < length; at++) {
+      const a = reference.records[at];
+      const b = broker.records[at];
+      const isSame = a?.id === b?.id && a?.epoch === b?.epoch;
+      if (a?.epoch === b?.epoch && (!isSame || !isSamePrefix)) {
+        throw new Violation(`S6 nodes ${reference.node} and ${broker.node} differ at ${at}`);
+      }
+      isSamePrefix = isSame && isSamePrefix;
+    }
+    reference = broker;
+  }
+}
+
+/** S2: every electable replica has stored all records acknowledged with acks=all. */
+function checkCandidates(world: World): void {
+  const { isr, elr, suspects, production } = world.controller;
+  for (const broker of world.brokers) {
+    const { node } = broker;
+    const isExcused = broker.hasLostStorage && production === undefined;
+    if (!broker.isUp || isExcused || suspects.includes(node)) continue;
+    if (!isr.includes(node) && !elr.includes(node)) continue;
+    for (const ack of world.ghost.acks) {
+      if (ack.acks !== 'all') continue;
+      const has = broker.records[ack.at]?.id === ack.id && broker.storedEnd > ack.at;
+      if (!has) throw new Violation(`S2 candidate ${node} lacks ${ack.id}, acked at all`);
+    }
+  }
+}
+
+/** S11: an acknowledged record is on as many disks as its acks level requires, minus lost ones. */
+function checkNoGlobalLoss(world: World): void {
+  const { minInsyncReplicas, semiSyncReplicas } = world.options;
+  for (const ack of world.ghost.acks) {
+    if (!isGuaranteed(world, ack)) continue;
+    const disks = world.brokers.filter(
+      ({ records, storedEnd }) => records[ack.at]?.id === ack.id && storedEnd > ack.at,
+    ).length;
+    const required = ack.acks === 'all' ? minInsyncReplicas : semiSyncReplicas;
+    if (disks < Math.max(1, required - ack.lostBy.size)) {
+      throw new Violation(`S11 ${ack.id}, acked at ${ack.acks}, is on ${disks} disks`);
+    }
+  }
+}
+
+/**
+ * An election that misses fewer than k semi-sync members must include a holder of each record. So
+ * until the record is committed, at least k members must either hold it or count as missing.
+ */
+function checkSemiSyncMembers(world: World): void {
+  const { semiSyncMembers, suspects } = world.controller;
+  if (semiSyncMembers.length === 0) return;
+  for (const ack of world.ghost.acks) {
+    if (ack.acks !== 'semi-sync' || !isGuaranteed(world, ack)) continue;
+    if (world.ghost.acks.some(({ id, acks }) => id === ack.id && acks === 'all')) continue;
+    const counted = world.brokers.filter(({ node, records, storedEnd, hasLostStorage }) => {
+      if (!semiSyncMembers.includes(node)) return false;
+      const holds = records[ack.at]?.id === ack.id && storedEnd > ack.at;
+      return holds || hasLostStorage || suspects.includes(node);
+    });
+    if (counted.length < world.options.semiSyncReplicas) {
+      throw new Violation(`only ${counted.length} semi-sync members hold record ${ack.id}`);
+    }
+  }
+}
+
+/** True if the acks level guarantees to survive the faults so far (docs/guarantees.md). */
+function isGuaranteed(world: World, ack: AckedRecord): boolean {
+  if (ack.acks === 'semi-sync') return ack.lostBy.size <= world.options.semiSyncReplicas - 1;
+  const unfilled = world.brokers.filter((broker) => broker.hasLostStorage).length;
+  return unfilled < world.options.minInsyncReplicas;
+}
+
+/** Only the most recent session tokens are checked. */
+const tokensKept = 6;
+
+function keepToken(world: World, token: SessionToken): void {
+  const { tokens } = world.ghost;
+  tokens.push(token);
+  if (tokens.length > tokensKept) tokens.shift();
+}
+
+function checkReaders(world: World): void {
+  for (const broker of world.brokers) {
+    if (!broker.isUp) continue;
+    checkHistory(broker);
+    checkRising(broker);
+    checkEnd(world, broker);
+    checkServed(world, broker);
+    for (const token of world.ghost.tokens) checkSession(broker, token);
+    checkWaiting(broker);
+  }
+}
+
+/** S13: the epoch history matches the records. */
+function checkHistory({ node, core, records, truncation }: TestBroker): void {
+  const { history } = core.log;
+  let entries = 0;
+  let last = -1;
+  for (let at = 0; at < (truncation?.to ?? records.length); at++) {
+    const epoch = records[at]?.epoch ?? 0;
+    if (epoch === last) continue;
+    const entry = history[entries++];
+    if (entry?.epoch !== epoch || entry.startOffset !== at) entries = -1;
+    if (entries < 0) break;
+    last = epoch;
+  }
+  if (entries === history.length) return;
+  throw new Violation(`S13 the history of ${node} is not that of its records`);
+}
+
+/** S8: a leader's high watermark never decreases. */
+function checkRising({ node, core: { role, watermark } }: TestBroker): void {
+  if (role.kind !== 'leader') return;
+  const before = lastWatermarks.get(role) ?? 0;
+  if (watermark < before)
+    throw new Violation(`S8 ${node} goes back from ${before} to ${watermark}`);
+  lastWatermarks.set(role, watermark);
+}
+
+/** The last high watermark seen for each leader role. */
+const lastWatermarks = new WeakMap<object, number>();
+
+/** B1.8: the current leader's latest offset is never below an earlier high watermark. */
+function checkEnd({ controller, ghost }: World, { node, core }: TestBroker): void {
+  if (core.role.kind !== 'leader' || core.role.epoch !== controller.leaderEpoch) return;
+  const latest = latestOffset(core);
+  if (latest !== undefined && latest < ghost.trueWatermark) {
+    throw new Violation(`B1.8 leader ${node} says ${latest}, and ${ghost.trueWatermark} was shown`);
+  }
+}
+
+/** S17: reads stay below the high watermark of some leader. */
+function checkServed({ ghost }: World, { node, core }: TestBroker): void {
+  const request = { offset: core.log.start, position: undefined, token: undefined };
+  const verdict = decideRead(core, request);
+  if (verdict.kind !== 'serve' || verdict.upTo <= ghost.trueWatermark) return;
+  throw new Violation(`S17 ${node} serves up to ${verdict.upTo}, above every watermark`);
+}
+
+/** S16: a session sees its own write, and gets `position-lost` only if that was truncated. */
+function checkSession({ node, core, records }: TestBroker, { id, at, epoch }: SessionToken): void {
+  const token = { epoch: leaderEpoch(epoch), offset: offset(at + 1) };
+  const verdict = decideRead(core, { offset: core.log.start, position: undefined, token });
+  const held = records[at];
+  if (verdict.kind === 'serve' && held?.id !== id) {
+    throw new Violation(`S16 ${node} serves a session without ${id}, which it wrote`);
+  }
+  if (verdict.kind === 'position-lost' && held?.id === id && held.epoch === epoch) {
+    throw new Violation(`S16 ${node} has record ${id} but reports it as lost`);
+  }
+}
+
+/** B1.6: no acks=all request waits below min ISR. */
+function checkWaiting({ node, core }: TestBroker): void {
+  if (core.role.kind !== 'leader') return;
+  const { committed, waiting } = core.role;
+  const minimum = core.metadata?.settings.minInsyncReplicas ?? 1;
+  if (committed.isr.length < minimum && waiting.all.length > 0) {
+    throw new Violation(`B1.6 an acks=all request is waiting at ${node} below min ISR`);
+  }
+}
