@@ -1,4 +1,4 @@
-/** Import rules, checked by `npm run layers`. docs/architecture.md explains the layers. */
+/** Import rules, checked by `npm run lint`. docs/architecture.md explains the layers. */
 
 /** Everything that is shipped. */
 const product = '^(proto|broker|controller|client|tools)/';

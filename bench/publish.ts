@@ -1,5 +1,5 @@
 /**
- * `npm run -s bench:publish -- <result.json>…`: writes the charts, tables and headline of saved results
+ * `node bench/publish.ts <result.json>…`: writes the charts, tables and headline of saved results
  * into the documentation, between `<!-- name -->` and `<!-- /name -->`.
  */
 import { readFile, writeFile } from 'node:fs/promises';
@@ -73,5 +73,5 @@ async function replaceSection(file: string, name: string, content: string): Prom
 }
 
 const paths = process.argv.slice(2);
-if (paths.length === 0) throw new Error('usage: npm run -s bench:publish -- <result.json>...');
+if (paths.length === 0) throw new Error('usage: node bench/publish.ts <result.json>...');
 for (const path of paths) await publish(path);

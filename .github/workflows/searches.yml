@@ -19,13 +19,13 @@ jobs:
       matrix:
         include:
           - name: nightly
-            run: npm run -s test:nightly
+            run: npm run -s suite -- nightly
           - name: mutants
-            run: npm run -s mutants
+            run: npm run -s suite -- mutants
           - name: soak-1
-            run: npm run -s test:soak -- --shard 1/2
+            run: npm run -s suite -- soak --shard 1/2
           - name: soak-2
-            run: npm run -s test:soak -- --shard 2/2
+            run: npm run -s suite -- soak --shard 2/2
     steps:
       - uses: actions/checkout@v7
         with:

@@ -1,4 +1,4 @@
-/** `npm run floors -- [BENCH…]`: fails if a benchmark has fallen below the level that a release must keep. */
+/** `npm run suite -- floors [BENCH…]`: fails if a benchmark has fallen below the level that a release must keep. */
 import { execFileSync } from 'node:child_process';
 import { type BenchResult, type Spread, spreadOf } from '../../tools/bench/result.ts';
 import { median } from '../../tools/shared/report/figures.ts';
@@ -46,7 +46,7 @@ const tolerance = 0.15;
 
 const usage = `Checks the regression floors. Use an otherwise idle machine.
 
-  npm run floors -- [${Object.keys(floors).join('] [')}]
+  npm run suite -- floors [${Object.keys(floors).join('] [')}]
 
 A benchmark that misses a floor runs twice more, and its medians decide.
 

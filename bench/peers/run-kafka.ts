@@ -1,4 +1,4 @@
-/** `npm run peers:kafka`: runs the Kafka cluster of `compare` until interrupted, and prints its address. */
+/** `node bench/peers/run-kafka.ts`: runs the Kafka cluster of `compare` until interrupted, and prints its address. */
 import { mkdtemp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { kafkaJars, peersPath, requireInstalled } from './locations.ts';

@@ -1,5 +1,5 @@
 /**
- * The `npm run sim` command. Runs seeds in parallel, shrinks the first failure and prints the
+ * The `npm run suite -- sim` command. Runs seeds in parallel, shrinks the first failure and prints the
  * command that replays it.
  */
 import { writeFileSync } from 'node:fs';
@@ -23,9 +23,9 @@ import type { RunResult } from './world.ts';
 
 const usage = `Simulates clusters on virtual time. The same seed always produces the same run.
 
-  npm run sim -- --seed 42                   run one seed and print its trace
-  npm run sim -- --seeds 1..2000             run a range and print its coverage
-  npm run sim -- --minutes 10 --seed 5000    run for 10 minutes, starting at seed 5000
+  npm run suite -- sim --seed 42                   run one seed and print its trace
+  npm run suite -- sim --seeds 1..2000             run a range and print its coverage
+  npm run suite -- sim --minutes 10 --seed 5000    run for 10 minutes, starting at seed 5000
 
 A cluster has every feature at once: ${everyFeature.join(', ')}.
 Name variants to run only those. Compaction and automatic repair need no variant.
@@ -35,7 +35,7 @@ Name variants to run only those. Compaction and automatic repair need no variant
   --of backup             destroy a cluster at a random moment, restore it and resume its applications
   --of damage             damage the files of several brokers at once; every record with a copy must return
 ${variantNames.map((name) => `  --${name.padEnd(22)}${variants[name].description}`).join('\n')}
-  --mutant NAME           patch a bug into the product (see npm run mutants -- --list)
+  --mutant NAME           patch a bug into the product (see npm run suite -- mutants --list)
   --faults 1,2,3 | none   inject only these of the seed's faults
   --leave-out PART,...    omit or reduce: ${reducibleParts.join(', ')}
   --workers N             number of processes (default: one per CPU)

@@ -1,4 +1,4 @@
-/** This build of Highwater, and the previous version, which `npm run tools` builds. */
+/** This build of Highwater, and the previous version, which `npm run install-optional` builds. */
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -11,7 +11,7 @@ import { root } from './repository.ts';
 
 /**
  * Version 0.2.0, from which a cluster must be able to upgrade. It is also the baseline of
- * `npm run floors`, so it must have the same benchmarks as this commit.
+ * `npm run suite -- floors`, so it must have the same benchmarks as this commit.
  */
 export const previousCommit = '1886f2dd';
 

@@ -1,4 +1,4 @@
-/** The programs from conda-forge that optional tests use. `npm run tools` installs them. */
+/** The programs from conda-forge that optional tests use. `npm run install-optional` installs them. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';

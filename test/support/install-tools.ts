@@ -1,4 +1,4 @@
-/** `npm run tools -- [environment…]`: installs the programs of optional tests, by default all. */
+/** `npm run install-optional -- [environment…]`: installs the programs of optional tests, by default all. */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -71,7 +71,7 @@ for (const name of requested.length > 0 ? requested : names) {
   else
     installFromConda(
       prefix,
-      known.get(name) ?? fail(`usage: npm run tools -- [${names.join('] [')}]`),
+      known.get(name) ?? fail(`usage: npm run install-optional -- [${names.join('] [')}]`),
     );
   process.stdout.write(`Installed ${name} in ${prefix}.\n`);
 }

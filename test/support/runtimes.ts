@@ -1,4 +1,4 @@
-/** The other JavaScript runtimes on which the client is tested. `npm run tools` installs them from npm. */
+/** The other JavaScript runtimes on which the client is tested. `npm run install-optional` installs them from npm. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { toolsPath } from './conda.ts';

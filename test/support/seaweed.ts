@@ -14,7 +14,9 @@ const program = condaProgram('s3', 'weed');
 
 /** Why the server cannot run, if it cannot. */
 export const seaweedMissing =
-  program === undefined ? 'SeaweedFS is not installed; run "npm run tools -- s3"' : undefined;
+  program === undefined
+    ? 'SeaweedFS is not installed; run "npm run install-optional -- s3"'
+    : undefined;
 
 export const s3Credentials = {
   AWS_ACCESS_KEY_ID: 'test-access-key',

@@ -30,7 +30,7 @@ function replicas(behavior: Partial<Replica>): Replica[] {
   });
 }
 
-describe('ReplicationStreams at scale', () => {
+describe('ReplicationStreams at scale', { tags: 'slow' }, () => {
   it('opens 21,000 partitions on one stream and delivers every response, report and high watermark', async () => {
     const world = createMemoryWorld();
     const nodes = [await world.node(leader), await world.node(follower)] as const;

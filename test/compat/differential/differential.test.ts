@@ -89,7 +89,7 @@ async function runFamily(addresses: Addresses, family: Family, seeds: number[]):
     const { failure, transcript } = result;
     if (failure === undefined || problems.has(failure.summary) || problems.size === maxReports)
       continue;
-    const rerun = `DIFF_FAMILY=${family.name} DIFF_SEED=${runs.get(result)} npm run test:compat -- differential`;
+    const rerun = `DIFF_FAMILY=${family.name} DIFF_SEED=${runs.get(result)} npm run suite -- compat differential`;
     problems.set(failure.summary, [failure.summary, rerun, failure.details].join('\n'));
     const steps = transcript.map((line, index) => `  ${index + 1}. ${line}`);
     process.stdout.write(['', failure.summary, rerun, ...steps, ''].join('\n'));

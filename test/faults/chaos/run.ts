@@ -1,4 +1,4 @@
-/** Entry point of `npm run chaos`. */
+/** Entry point of `npm run suite -- chaos`. */
 
 import { parseToolOptions } from '../../../bench/harness/tool-options.ts';
 import { networkPresets, parseNetwork } from '../../../tools/testing/network.ts';
@@ -9,8 +9,8 @@ import { optionalWorkloads } from './workloads/catalog.ts';
 
 const usage = `Injects random faults into a four-node cluster under load, then checks the client history.
 
-  npm run chaos                              ten minutes of seed 1, with every workload
-  npm run chaos -- --minutes 10 --seed 1..3  one run per seed; stops at the first failure
+  npm run suite -- chaos                           ten minutes of seed 1, with every workload
+  npm run suite -- chaos --minutes 10 --seed 1..3  one run per seed; stops at the first failure
 
   --only FAULT,...   ${Object.keys(faultsByName).join(', ')}
   --workloads A,...  run only these beside the plain producers and readers, or none:
@@ -102,6 +102,8 @@ for (const seed of parseSeeds(values.seed)) {
     ` --network ${values.network}`,
     ...values.link.map((link) => ` --link ${link}`),
   ].join('');
-  process.stdout.write(`rerun: npm run chaos -- --minutes ${minutes} --seed ${seed}${added}\n`);
+  process.stdout.write(
+    `rerun: npm run suite -- chaos --minutes ${minutes} --seed ${seed}${added}\n`,
+  );
   break;
 }

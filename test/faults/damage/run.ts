@@ -1,4 +1,4 @@
-/** Entry point of `npm run damage`. */
+/** Entry point of `npm run suite -- damage`. */
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { availableParallelism, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -9,9 +9,9 @@ import { prepareData, runTrial } from './trials.ts';
 
 const usage = `Damages one file in a stopped node's real data directory, starts the node, and checks the result.
 
-  npm run damage                      seeds 1 to 1000
-  npm run damage -- --seeds 17        one trial
-  npm run damage -- --seeds 1..50 --only flipped-bit --files meta/
+  npm run suite -- damage                   seeds 1 to 1000
+  npm run suite -- damage --seeds 17        one trial
+  npm run suite -- damage --seeds 1..50 --only flipped-bit --files meta/
 
   --only KIND,...  ${damageKinds.join(', ')}
   --files PREFIX   damage only files whose path in the data directory starts with this

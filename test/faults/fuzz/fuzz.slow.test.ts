@@ -7,7 +7,7 @@ const runs = 1_000;
 const corpusUrl = new URL('./corpus/', import.meta.url);
 const corpus = await readdir(corpusUrl, { recursive: true });
 
-describe.each(Object.entries(fuzzTargets))('%s decoder', (name, load) => {
+describe.each(Object.entries(fuzzTargets))('%s decoder', { tags: 'slow' }, (name, load) => {
   it('upholds its invariants on mutated input', async () => {
     const seed = Number(process.env['FUZZ_SEED'] ?? 1);
     expect(await runFuzz(await load(), { seed, runs })).toBe(runs);

@@ -1,12 +1,12 @@
-/** Entry point of `npm run fuzz`. */
+/** Entry point of `npm run suite -- fuzz`. */
 import { parseToolOptions } from '../../../bench/harness/tool-options.ts';
 import { fuzzTargets } from './registry.ts';
 import { FuzzFailure, runFuzz } from './runner.ts';
 
 const usage = `Fuzzes a decoder, a running node or the public API.
 
-  npm run fuzz -- TARGET [--seconds S] [--seed N] [--runs R]
-  npm run fuzz -- --list   print the names of all targets
+  npm run suite -- fuzz TARGET [--seconds S] [--seed N] [--runs R]
+  npm run suite -- fuzz --list   print the names of all targets
 
 Targets: ${Object.keys(fuzzTargets).join(', ')};
 network: malformed traffic on every port of a real node under load;

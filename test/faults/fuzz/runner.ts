@@ -27,7 +27,7 @@ export class FuzzFailure extends Error {
   readonly input: Buffer;
 
   constructor(target: FuzzTarget, position: { seed: number; run: number }, finding: Finding) {
-    const replay = `npm run fuzz -- ${target.name} --seed ${position.seed} --runs ${position.run + 1}`;
+    const replay = `npm run suite -- fuzz ${target.name} --seed ${position.seed} --runs ${position.run + 1}`;
     super(
       `${target.name}: ${String(finding.cause)}\nreplay: ${replay}\ninput: ${finding.input.toString('hex')}`,
       {

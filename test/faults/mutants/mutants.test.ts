@@ -1,4 +1,4 @@
-/** Fast checks that the mutants fit the current code. `npm run mutants` replays their kills. */
+/** Fast checks that the mutants fit the current code. `npm run suite -- mutants` replays their kills. */
 import { describe, expect, it } from 'vitest';
 import { getHarness } from './harnesses.ts';
 import { readKills, tryKill } from './kills.ts';

@@ -79,7 +79,7 @@ export const mutants: readonly Mutant[] = [
 export function patchSources(name: string): ReadonlyMap<string, string> {
   const mutant = mutants.find((candidate) => candidate.name === name);
   if (mutant === undefined)
-    throw new Error(`unknown mutant "${name}". Run "npm run mutants -- --list".`);
+    throw new Error(`unknown mutant "${name}". Run "npm run suite -- mutants --list".`);
   const sources = new Map<string, string>();
   for (const patch of mutant.patches) {
     const path = join(root, patch.file);

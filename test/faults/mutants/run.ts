@@ -1,4 +1,4 @@
-/** The `npm run mutants` command. */
+/** The `npm run suite -- mutants` command. */
 import { spawnSync } from 'node:child_process';
 import { parseToolOptions } from '../../../bench/harness/tool-options.ts';
 import { getHarness, type Harness, harnesses } from './harnesses.ts';
@@ -12,14 +12,14 @@ const seedsAfterStaleOne = 100;
 
 const usage = `Patches one bug at a time into the product and checks that a test harness detects it.
 
-  npm run mutants                      replay every recorded kill
-  npm run mutants -- raft/ watermark   only mutants whose name contains one of these
-  npm run mutants -- --list            describe the mutants without running them
-  npm run mutants -- --search          find and record seeds for mutants that survive
-  npm run mutants -- --share 3/8       only the third of eight shares
-  npm run mutants -- --share auto/8    the share that a hash of the source files selects, as in CI
-  npm run mutants -- --killed-in raft  only mutants with a kill in a harness whose name contains this
-  npm run mutants -- --batch 2         only the second batch of ${batchSize} mutants
+  npm run suite -- mutants                   replay every recorded kill
+  npm run suite -- mutants raft/ watermark   only mutants whose name contains one of these
+  npm run suite -- mutants --list            describe the mutants without running them
+  npm run suite -- mutants --search          find and record seeds for mutants that survive
+  npm run suite -- mutants --share 3/8       only the third of eight shares
+  npm run suite -- mutants --share auto/8    the share that a hash of the source files selects, as in CI
+  npm run suite -- mutants --killed-in raft  only mutants with a kill in a harness whose name contains this
+  npm run suite -- mutants --batch 2         only the second batch of ${batchSize} mutants
 
 Options for --search:
   --in HARNESS   look for a kill in this harness, such as cluster-simulator
@@ -49,10 +49,12 @@ async function main(): Promise<void> {
   const shareOption = `--share=${share.number}/${share.count}`;
   const selected = takeShare(mutants, share).filter(({ name }) => matchesFilters(name));
   if (selected.length === 0)
-    throw new Error(`no mutant matches "${filters.join(' ')}". Run "npm run mutants -- --list".`);
+    throw new Error(
+      `no mutant matches "${filters.join(' ')}". Run "npm run suite -- mutants --list".`,
+    );
   if (share.count > 1 && values.batch === undefined)
     console.log(
-      `${selected.length} of ${mutants.length} mutants. To repeat: npm run mutants -- ${shareOption}`,
+      `${selected.length} of ${mutants.length} mutants. To repeat: npm run suite -- mutants ${shareOption}`,
     );
   if (values.list) {
     for (const { name, rule, breaks } of selected) printRow(name, `${rule.padEnd(6)} ${breaks}`);
@@ -102,7 +104,7 @@ async function replay(mutant: string): Promise<boolean> {
   for (const harness of stale)
     isKilled &&= (await findSeed(mutant, harness, seedsAfterStaleOne)) !== undefined;
   if (stale.length > 0 || !isKilled)
-    console.log(`  To record a seed, run: npm run mutants -- --search ${mutant}`);
+    console.log(`  To record a seed, run: npm run suite -- mutants --search ${mutant}`);
   return isKilled;
 }
 

@@ -1,4 +1,4 @@
-/** Entry point of `npm run sweep`. */
+/** Entry point of `npm run suite -- sweep`. */
 import assert from 'node:assert/strict';
 import { copyFile, mkdir, mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -24,7 +24,7 @@ import { Sweeper } from './sweeper.ts';
 const usage = `Sends every operation of both protocols with the largest and the boundary values to a real
 cluster. Then restarts, compacts, backs up and restores it.
 
-  npm run sweep -- [options]
+  npm run suite -- sweep [options]
 
   --operations REGEX  Only these operations, such as Kafka/OffsetCommit.
   --cases REGEX       Only the cases whose label matches.

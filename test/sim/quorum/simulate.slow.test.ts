@@ -2,12 +2,15 @@ import { describe, expect, it } from 'vitest';
 import { runSeeds } from '../runner/seed-pool.ts';
 import { simulateQuorum } from './simulate.ts';
 
-it('quorum simulation keeps all invariants and converges for seeds 1 to 30', async () => {
+it('quorum simulation keeps all invariants and converges for seeds 1 to 30', {
+  tags: 'slow',
+  timeout: 120_000,
+}, async () => {
   const reached = await runSeeds(1, 30, { of: 'quorum', workers: 1 });
   expect(reached.get('elected')).toBeGreaterThan(30);
-}, 120_000);
+});
 
-describe('quorum simulation replay', () => {
+describe('quorum simulation replay', { tags: 'slow' }, () => {
   it('produces the same trace for the same seed', async () => {
     for (const seed of [3, 14, 159, 265]) {
       const first = await simulateQuorum(seed);

@@ -44,7 +44,7 @@ export async function runTimed(run: SeedRun, seed: number): Promise<SeedResult> 
 
 /** Returns the command that replays the seed with the same options. */
 export function replayCommand({ of, mutant, variants, reduction }: SeedRun, seed: number): string {
-  const words = ['npm run sim --', `--of ${of}`, `--seed ${seed}`];
+  const words = ['npm run suite -- sim --', `--of ${of}`, `--seed ${seed}`];
   if (mutant !== undefined) words.push(`--mutant ${mutant}`);
   words.push(...variants.map((name) => `--${name}`));
   if (of === 'cluster' && variants.length === 0) words.push('--plain');

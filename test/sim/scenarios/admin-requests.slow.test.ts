@@ -11,7 +11,7 @@ import { leaderEpoch, offset, revision } from '../../../proto/model/offset.ts';
 import type { UnaryMethod } from '../../../proto/runtime/rpc.ts';
 import { startCluster } from './setup.ts';
 
-describe('requests cancelled while no controller is reachable', () => {
+describe('requests cancelled while no controller is reachable', { tags: 'slow' }, () => {
   async function withoutController() {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
     const { time } = world;
@@ -99,7 +99,7 @@ describe('requests cancelled while no controller is reachable', () => {
   });
 });
 
-describe('admin requests queued at a stalled controller', () => {
+describe('admin requests queued at a stalled controller', { tags: 'slow' }, () => {
   const plain = {
     ...adminService.createTopic.request.decode(Buffer.alloc(0)),
     name: 'large',
@@ -145,7 +145,7 @@ describe('admin requests queued at a stalled controller', () => {
   );
 });
 
-describe('an admin request that arrives after its own retry', () => {
+describe('an admin request that arrives after its own retry', { tags: 'slow' }, () => {
   /**
    * Holds up `first` between broker and controller until both its retry and `next` have completed.
    */
@@ -185,7 +185,7 @@ describe('an admin request that arrives after its own retry', () => {
   });
 });
 
-describe('many concurrent readers of the event journal', () => {
+describe('many concurrent readers of the event journal', { tags: 'slow' }, () => {
   it('are all served, one large page at a time', async () => {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 3_000);
     const { time } = world;
@@ -207,7 +207,9 @@ describe('many concurrent readers of the event journal', () => {
   });
 });
 
-describe('an invalid request whose error message exceeds the inter-node message size limit', () => {
+describe('an invalid request whose error message exceeds the inter-node message size limit', {
+  tags: 'slow',
+}, () => {
   it('is rejected without disrupting the controller', async () => {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
     const { time } = world;
@@ -223,7 +225,7 @@ describe('an invalid request whose error message exceeds the inter-node message 
   });
 });
 
-describe('createTopic with ifNotExists', () => {
+describe('createTopic with ifNotExists', { tags: 'slow' }, () => {
   it('gives racing callers the same topic, leaves it unchanged and reports other errors', async () => {
     const { world, client } = await startCluster(['controller', 'broker'], 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);

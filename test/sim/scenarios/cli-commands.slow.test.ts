@@ -9,7 +9,9 @@ import type { Command } from '../../../tools/shared/command-line/command.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('CLI and admin calls when an election or reassignment is blocked', () => {
+describe('CLI and admin calls when an election or reassignment is blocked', {
+  tags: 'slow',
+}, () => {
   /** A controller, and brokers 2 to 4 with a partition that has a record. */
   async function clusterWith(replicas: readonly number[]) {
     const { world, cluster } = createCluster(['controller', 'broker', 'broker', 'broker']);
@@ -258,7 +260,7 @@ describe('CLI and admin calls when an election or reassignment is blocked', () =
   });
 });
 
-describe('commands that race with another operator', () => {
+describe('commands that race with another operator', { tags: 'slow' }, () => {
   const first = { topic: 't', partition: 0 };
 
   async function withTopic(assignment: readonly (readonly number[])[]) {
@@ -352,7 +354,7 @@ describe('commands that race with another operator', () => {
   });
 });
 
-describe('cluster drain during an election', () => {
+describe('cluster drain during an election', { tags: 'slow' }, () => {
   async function withTopic(replicas: readonly number[]) {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);

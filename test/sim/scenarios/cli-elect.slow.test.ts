@@ -7,7 +7,7 @@ import { runSimulated } from '../../client/support/run-command.ts';
 import { BackupScene, compacted } from './backups.ts';
 import { startCluster } from './setup.ts';
 
-describe('cluster elect --leaderless', () => {
+describe('cluster elect --leaderless', { tags: 'slow' }, () => {
   async function threeBrokers() {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
@@ -170,7 +170,9 @@ describe('cluster elect --leaderless', () => {
   });
 });
 
-describe('an election blocked by an unresponsive replica on a live broker', () => {
+describe('an election blocked by an unresponsive replica on a live broker', {
+  tags: 'slow',
+}, () => {
   /**
    * Broker 2 dies while transferring leadership to 3, which never reports. Broker 4 may lack
    * semi-sync writes.
@@ -234,7 +236,7 @@ describe('an election blocked by an unresponsive replica on a live broker', () =
   });
 });
 
-describe('cluster elect --without when several replicas are down', () => {
+describe('cluster elect --without when several replicas are down', { tags: 'slow' }, () => {
   it('waits for every node that was not named', async () => {
     const roles = ['broker,controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
@@ -259,7 +261,7 @@ describe('cluster elect --without when several replicas are down', () => {
   });
 });
 
-describe('an unclean election requested during a clean one', () => {
+describe('an unclean election requested during a clean one', { tags: 'slow' }, () => {
   it.each(['t/0 --unclean', 't --leaderless --without 2,3 --unclean'])(
     'cluster elect %s waits for a live replica that has all acknowledged records',
     async (line) => {
@@ -288,7 +290,7 @@ describe('an unclean election requested during a clean one', () => {
   );
 });
 
-it('cluster elect says when the bucket has more records than the winner', () => {
+it('cluster elect says when the bucket has more records than the winner', { tags: 'slow' }, () => {
   const script = async (scene: BackupScene): Promise<void> => {
     const { cluster } = scene;
     await scene.create({ accounts: { ...compacted, 'min.insync.replicas': 1 } }, [2, 3]);

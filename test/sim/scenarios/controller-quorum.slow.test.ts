@@ -8,7 +8,7 @@ import { recoverQuorumFrom } from '../cluster/variants/lost-quorum.ts';
 import { World } from '../world.ts';
 import { connectClient, createCluster } from './setup.ts';
 
-describe('a controller whose log was replaced by a snapshot', () => {
+describe('a controller whose log was replaced by a snapshot', { tags: 'slow' }, () => {
   /**
    * Starts three controllers and a broker. Every entry triggers a snapshot that discards the log.
    */
@@ -129,7 +129,9 @@ describe('a controller whose log was replaced by a snapshot', () => {
   });
 });
 
-describe('a single-node quorum replaced by voters that its settings do not list', () => {
+describe('a single-node quorum replaced by voters that its settings do not list', {
+  tags: 'slow',
+}, () => {
   it.each([
     ['the full log', false],
     ['a snapshot that lists only the original voter', true],
@@ -186,7 +188,9 @@ describe('a single-node quorum replaced by voters that its settings do not list'
   });
 });
 
-describe('a broker whose colocated controller was removed from the voters', () => {
+describe('a broker whose colocated controller was removed from the voters', {
+  tags: 'slow',
+}, () => {
   it('finds the current voters after a restart', async () => {
     const { world, cluster } = createCluster(['broker,controller', 'broker', 'controller']);
     const { time } = world;
@@ -238,7 +242,9 @@ describe('a broker whose colocated controller was removed from the voters', () =
   });
 });
 
-describe('a removed voter whose settings do not list the active controller', () => {
+describe('a removed voter whose settings do not list the active controller', {
+  tags: 'slow',
+}, () => {
   const settings = new Map([
     ['quorum', '1@host-1:9093,2@host-2:9093,3@host-3:9093'],
     ['session-ms', '1000'],
@@ -285,7 +291,7 @@ describe('a removed voter whose settings do not list the active controller', () 
   });
 });
 
-describe('a controller that lost only its meta directory', () => {
+describe('a controller that lost only its meta directory', { tags: 'slow' }, () => {
   it('no longer counts as a voter, so committed metadata survives', async () => {
     const { world, cluster } = createCluster([
       'broker,controller',
@@ -324,7 +330,7 @@ describe('a controller that lost only its meta directory', () => {
   });
 });
 
-describe('a controller with a corrupt quorum log', () => {
+describe('a controller with a corrupt quorum log', { tags: 'slow' }, () => {
   it('logs the corruption at every start until the log is repaired', async () => {
     const { world, cluster } = createCluster(['controller', 'controller', 'controller']);
     const { time, reached } = world;
@@ -355,7 +361,7 @@ describe('a controller with a corrupt quorum log', () => {
   });
 });
 
-describe('a majority of voters returning with empty disks', () => {
+describe('a majority of voters returning with empty disks', { tags: 'slow' }, () => {
   it('leaves the intact node waiting to register instead of reporting a version mismatch', async () => {
     const { world, cluster } = createCluster([
       'broker,controller',

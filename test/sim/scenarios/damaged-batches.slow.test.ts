@@ -44,7 +44,7 @@ import {
 } from './damaged-batches.ts';
 import { createScraper } from './setup.ts';
 
-describe('replicas that are all damaged, at different places', () => {
+describe('replicas that are all damaged, at different places', { tags: 'slow' }, () => {
   it.each(['shutdown', 'crash'] as const)('repair each other after a %s', async (stop) => {
     const { world, brokers } = await expectScatteredDamageRepaired(stop);
     expect(await createScraper(world)(brokers[0], 'repaired_batches_total')).toBe(1);
@@ -185,7 +185,7 @@ describe('replicas that are all damaged, at different places', () => {
   });
 });
 
-describe('a damaged replica', () => {
+describe('a damaged replica', { tags: 'slow' }, () => {
   it('is repaired without an election or a change of the ISR', async () => {
     const scene = await withBatches();
     await scene.time.advance(20_000);
@@ -235,7 +235,7 @@ describe('a damaged replica', () => {
   );
 });
 
-describe('a replica that has lost storage', () => {
+describe('a replica that has lost storage', { tags: 'slow' }, () => {
   describe.each(['delete', 'compact'])('with cleanup.policy=%s', (policy) => {
     it.each(['journal', 'end', 'metadata'] as const)(
       'keeps the last copy of a batch after losing its %s',
@@ -256,7 +256,7 @@ describe('a replica that has lost storage', () => {
   });
 });
 
-describe('the repair of a compacted log', () => {
+describe('the repair of a compacted log', { tags: 'slow' }, () => {
   it.each(['running', 'stopped'] as const)(
     'replaces an old copy of a segment that appears while the node is %s',
     (moment) => expectOldSegmentReplaced(moment),
@@ -342,7 +342,7 @@ describe('the repair of a compacted log', () => {
   });
 });
 
-describe('records of which no replica has a copy', () => {
+describe('records of which no replica has a copy', { tags: 'slow' }, () => {
   it('are reported and refused, until they are deleted', async () => {
     const scene = await expectLossReported();
     const damaged = () => createScraper(scene.world)(scene.brokers[0], 'damaged_ranges');
@@ -429,7 +429,9 @@ describe('records of which no replica has a copy', () => {
   });
 });
 
-describe('a torn batch whose record holds a valid batch of the next offset', () => {
+describe('a torn batch whose record holds a valid batch of the next offset', {
+  tags: 'slow',
+}, () => {
   it.for([
     { role: 'leader', batches: [[41], [42]] },
     { role: 'follower', batches: [[41], [42]] },

@@ -47,7 +47,7 @@ async function stoppedNode(config: Record<string, string> = {}) {
   };
 }
 
-describe('the only replica of a partition', () => {
+describe('the only replica of a partition', { tags: 'slow' }, () => {
   it('serves what is left of a shortened last segment after an unclean election', async () => {
     const scene = await stoppedNode();
     truncateFile(scene.node.disk, scene.segments.at(-1) ?? '', 1_000);
@@ -88,7 +88,7 @@ describe('the only replica of a partition', () => {
   });
 });
 
-describe('the only voter', () => {
+describe('the only voter', { tags: 'slow' }, () => {
   it('refuses to start with a damaged Raft log, until the quorum is recovered', async () => {
     const scene = await stoppedNode();
     const { world, cluster, run, node } = scene;

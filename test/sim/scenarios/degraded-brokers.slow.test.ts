@@ -15,7 +15,7 @@ import {
 } from './degraded-brokers.ts';
 import { createScraper } from './setup.ts';
 
-describe('a broker with a slow disk', () => {
+describe('a broker with a slow disk', { tags: 'slow' }, () => {
   it.each([
     ['a standby controller', 1_500],
     ['a standby controller', 8_000],
@@ -114,7 +114,7 @@ describe('a broker with a slow disk', () => {
   });
 });
 
-describe('a broker with a full disk', () => {
+describe('a broker with a full disk', { tags: 'slow' }, () => {
   it('hands over its partitions and coordinators within 10 s, and returns once it has space', async () => {
     const s = await start(combined);
     const commit = () =>
@@ -145,7 +145,7 @@ describe('a broker with a full disk', () => {
   );
 });
 
-describe('a broker that keeps losing its lease', () => {
+describe('a broker that keeps losing its lease', { tags: 'slow' }, () => {
   it('stays in sync, but stops getting its leadership back', async () => {
     const s = await start(dedicated);
     const stall = async () => {
@@ -166,7 +166,7 @@ describe('a broker that keeps losing its lease', () => {
   });
 });
 
-describe('a disk that hangs for 3 s in every 6', () => {
+describe('a disk that hangs for 3 s in every 6', { tags: 'slow' }, () => {
   async function stutter(s: Awaited<ReturnType<typeof start>>, cycles: number, ids: number[]) {
     for (let cycle = 0; cycle < cycles; cycle++) {
       const { disk } = s.node(ids[cycle % ids.length] ?? 0);
@@ -198,7 +198,7 @@ describe('a disk that hangs for 3 s in every 6', () => {
   });
 });
 
-describe('a broker that keeps restarting', () => {
+describe('a broker that keeps restarting', { tags: 'slow' }, () => {
   it('is sidelined and then repaired, across a change of controller', async () => {
     const roles = [...dedicated, 'controller', 'controller', 'broker'] as const;
     const s = await start(roles, { 'auto-repair-after-ms': '20000' });

@@ -9,7 +9,9 @@ import { damagerOf, emptyCaches, expectRecovery, record, withBatches } from './d
 const unrepaired = ({ running }: SimNode) =>
   running?.broker?.replicaManager?.batchRepairs.unrepaired();
 
-describe('a follower that an append has stopped, because its segment is too short', () => {
+describe('a follower that an append has stopped, because its segment is too short', {
+  tags: 'slow',
+}, () => {
   async function stopped() {
     const scene = await withBatches();
     const [leader, other, follower] = scene.brokers;
@@ -52,7 +54,9 @@ describe('a follower that an append has stopped, because its segment is too shor
   });
 });
 
-describe('a follower that finds corruption while its ISR expansion is in flight', () => {
+describe('a follower that finds corruption while its ISR expansion is in flight', {
+  tags: 'slow',
+}, () => {
   it('keeps its log, may be elected, and is repaired when the old leader returns', async () => {
     const scene = await withBatches();
     const { time, world, cluster } = scene;
@@ -80,7 +84,7 @@ describe('a follower that finds corruption while its ISR expansion is in flight'
   });
 });
 
-describe('a corrupt replica that is the last one left', () => {
+describe('a corrupt replica that is the last one left', { tags: 'slow' }, () => {
   it('leads with its intact records, and reports the others as lost', async () => {
     const scene = await withBatches();
     const [damaged, ...others] = scene.brokers;
@@ -95,7 +99,7 @@ describe('a corrupt replica that is the last one left', () => {
   });
 });
 
-describe('unclean.recovery=longest', () => {
+describe('unclean.recovery=longest', { tags: 'slow' }, () => {
   it('keeps the records of a stale replica if the in-sync one has lost its files', async () => {
     const scene = await withBatches({ 'min.insync.replicas': '1', 'unclean.recovery': 'longest' });
     const [stale] = scene.brokers;

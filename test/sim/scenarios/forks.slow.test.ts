@@ -10,14 +10,14 @@ import {
   expectTieredRecordsKept,
 } from './forks.ts';
 
-describe('a voter that is restored from an old copy', () => {
+describe('a voter that is restored from an old copy', { tags: 'slow' }, () => {
   it.each(['metadata', 'handshake', 'broker'] as const)(
     'waits for the others if a voter knows that it once had more (evidence: %s)',
     expectRollbackNoticed,
   );
 });
 
-describe('a fork of the metadata', () => {
+describe('a fork of the metadata', { tags: 'slow' }, () => {
   it('halts every controller, deletes nothing and survives restarts', () => expectForkHalts(false));
 
   it("does not replace a voter's history with the other side's snapshot", () =>

@@ -5,7 +5,7 @@ import { flipBit } from '../../support/runtime/disk-damage.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { connectClient, createCluster } from './setup.ts';
 
-describe('an in-sync broker with a full disk', () => {
+describe('an in-sync broker with a full disk', { tags: 'slow' }, () => {
   const reserveBytes = 8 * 1024 * 1024;
 
   /**
@@ -101,7 +101,7 @@ describe('an in-sync broker with a full disk', () => {
   });
 });
 
-describe('a partition whose followers all have full disks', () => {
+describe('a partition whose followers all have full disks', { tags: 'slow' }, () => {
   const reserveBytes = 8 * 1024 * 1024;
 
   /** Leader 2 has a record that brokers 3 and 4 had no space for. */
@@ -142,7 +142,7 @@ describe('a partition whose followers all have full disks', () => {
   });
 });
 
-describe('a killed node that must quarantine data on a full disk', () => {
+describe('a killed node that must quarantine data on a full disk', { tags: 'slow' }, () => {
   it('starts by using the space reserved for shutdown', async () => {
     const { world, cluster } = createCluster(['broker,controller']);
     const { time } = world;

@@ -13,7 +13,7 @@ import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { startCluster } from './setup.ts';
 
-describe('an offset commit while the groups topic has lost its followers', () => {
+describe('an offset commit while the groups topic has lost its followers', { tags: 'slow' }, () => {
   it('completes when they return, and the member keeps its partitions', async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
@@ -73,7 +73,7 @@ describe('an offset commit while the groups topic has lost its followers', () =>
   });
 });
 
-describe('a group request that arrives after its own retry', () => {
+describe('a group request that arrives after its own retry', { tags: 'slow' }, () => {
   type Change = (groups: Client['groups']) => Promise<unknown>;
 
   const resetTo =
@@ -148,7 +148,7 @@ describe('a group request that arrives after its own retry', () => {
   });
 });
 
-describe('a deposed coordinator that only clients can reach', () => {
+describe('a deposed coordinator that only clients can reach', { tags: 'slow' }, () => {
   const options = { group: 'g', topics: ['t'], instanceId: 'i', from: 'earliest' } as const;
 
   /** Isolates the coordinator while it remembers one static member, which has closed. */
@@ -197,7 +197,7 @@ describe('a deposed coordinator that only clients can reach', () => {
   });
 });
 
-describe('an unclean election of the groups topic', () => {
+describe('an unclean election of the groups topic', { tags: 'slow' }, () => {
   /** Restarts a static member while the survivor is down, then loses the other brokers. */
   async function setUp() {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
@@ -237,7 +237,7 @@ describe('an unclean election of the groups topic', () => {
   });
 });
 
-describe('a group deletion retried before it is committed', () => {
+describe('a group deletion retried before it is committed', { tags: 'slow' }, () => {
   it('stays in effect after a coordinator failover', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
@@ -267,7 +267,7 @@ describe('a group deletion retried before it is committed', () => {
   });
 });
 
-describe('listing groups while coordinators change', () => {
+describe('listing groups while coordinators change', { tags: 'slow' }, () => {
   it('returns every group', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, client } = await startCluster(roles, 2_000);

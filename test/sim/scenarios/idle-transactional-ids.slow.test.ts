@@ -5,7 +5,7 @@ import {
   expectIdleIdsListedUntilExpiry,
 } from './idle-transactional-ids.ts';
 
-describe('idle transactional IDs', () => {
+describe('idle transactional IDs', { tags: 'slow' }, () => {
   it.each(['nothing', 'failover', 'restart'] as const)(
     'fence replaced producers of both protocols, with %s in between',
     expectIdleIdsFence,

@@ -28,21 +28,25 @@ async function replacingSegments(operations: number) {
   return { scene, expectRemoved };
 }
 
-describe.each([1, 5, 11, 19])('a broker at disk operation %i of a replacement', (operations) => {
-  it('keeps running and removes the log if the topic is deleted', async () => {
-    const { scene, expectRemoved } = await replacingSegments(operations);
-    await scene.run(scene.client.admin.deleteTopic('t'));
-    await expectRemoved();
-  });
+describe.each([1, 5, 11, 19])(
+  'a broker at disk operation %i of a replacement',
+  { tags: 'slow' },
+  (operations) => {
+    it('keeps running and removes the log if the topic is deleted', async () => {
+      const { scene, expectRemoved } = await replacingSegments(operations);
+      await scene.run(scene.client.admin.deleteTopic('t'));
+      await expectRemoved();
+    });
 
-  it('gets a whole log if its replica is moved away and back', async () => {
-    const { scene, expectRemoved } = await replacingSegments(operations);
-    const assign = (replicas: number[]) =>
-      scene.run(scene.client.admin.reassignPartition({ topic: 't', partition: 0 }, replicas));
-    const all = scene.brokers.map(({ id }) => id);
-    await assign(all.slice(1));
-    await expectRemoved();
-    await assign(all);
-    await expectRecovery(scene);
-  });
-});
+    it('gets a whole log if its replica is moved away and back', async () => {
+      const { scene, expectRemoved } = await replacingSegments(operations);
+      const assign = (replicas: number[]) =>
+        scene.run(scene.client.admin.reassignPartition({ topic: 't', partition: 0 }, replicas));
+      const all = scene.brokers.map(({ id }) => id);
+      await assign(all.slice(1));
+      await expectRemoved();
+      await assign(all);
+      await expectRecovery(scene);
+    });
+  },
+);

@@ -7,7 +7,7 @@ const total = 10_000;
 describe.each([
   ['evenly used keys', (at: number) => `key-${at % 50}`],
   ['one key on 20 % of the records', (at: number) => (at % 5 === 0 ? 'hot' : `key-${at % 49}`)],
-])('byKey concurrency with %s', (_, keyAt) => {
+])('byKey concurrency with %s', { tags: 'slow' }, (_, keyAt) => {
   it.each(['close', 'rebalance'])(
     'handles each record once and in key order across a %s',
     async (change) => {

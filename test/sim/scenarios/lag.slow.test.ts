@@ -6,7 +6,7 @@ import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { readGroups } from '../../../tools/console/server/group-pages.ts';
 import { startCluster } from './setup.ts';
 
-describe('lag reporting on a slow disk', () => {
+describe('lag reporting on a slow disk', { tags: 'slow' }, () => {
   const partitions = 100;
   const mostLagging = 77;
   const callOptions = { timeoutMs: 3_000 };
@@ -72,7 +72,7 @@ describe('lag reporting on a slow disk', () => {
   });
 });
 
-describe('consumer group lag', () => {
+describe('consumer group lag', { tags: 'slow' }, () => {
   it('is not computed from a lagging replica on the coordinator', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
@@ -122,7 +122,7 @@ describe('consumer group lag', () => {
   });
 });
 
-describe('a stale high watermark after a full outage', () => {
+describe('a stale high watermark after a full outage', { tags: 'slow' }, () => {
   /**
    * Nodes 2 and 3 hold two acknowledged records above their checkpointed high watermark. Node 4 is
    * down.
@@ -173,7 +173,7 @@ describe('a stale high watermark after a full outage', () => {
   );
 });
 
-describe('a follower catching up from before the current epoch', () => {
+describe('a follower catching up from before the current epoch', { tags: 'slow' }, () => {
   it('lags by the missing bytes, not by the whole log', async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker'],

@@ -3,7 +3,9 @@ import { openClient } from '../../../client/client.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('a leadership transfer in which a lagging replica responds to the controller first', () => {
+describe('a leadership transfer in which a lagging replica responds to the controller first', {
+  tags: 'slow',
+}, () => {
   const first = { topic: 't', partition: 0 };
 
   /** Broker 4 lacks the last record, and brokers 2 and 3 learn of elections `lateMs` late. */
@@ -66,7 +68,9 @@ describe('a leadership transfer in which a lagging replica responds to the contr
   });
 });
 
-describe('a delayed ready-to-transfer message from a cancelled leadership transfer', () => {
+describe('a delayed ready-to-transfer message from a cancelled leadership transfer', {
+  tags: 'slow',
+}, () => {
   it('does not complete a new transfer, so later acks=leader writes survive', async () => {
     const { world, cluster } = createCluster(['broker', 'broker', 'broker', 'controller'], {
       sessionMs: 10_000,
@@ -111,7 +115,7 @@ describe('a delayed ready-to-transfer message from a cancelled leadership transf
   });
 });
 
-describe('preferred leader balance', () => {
+describe('preferred leader balance', { tags: 'slow' }, () => {
   const roles = ['controller', 'broker', 'broker', 'broker'] as const;
 
   function countPerBroker(nodes: readonly unknown[]): number[] {
@@ -148,7 +152,9 @@ describe('preferred leader balance', () => {
   );
 });
 
-describe('a leadership transfer over a slow network under constant writes', () => {
+describe('a leadership transfer over a slow network under constant writes', {
+  tags: 'slow',
+}, () => {
   it('elects the intended leader even if the election starts over a second late', async () => {
     const { world, cluster } = createCluster(['controller', 'broker', 'broker'], {
       sessionMs: 10_000,

@@ -17,7 +17,7 @@ import {
 } from './lost-logs.ts';
 import { createScraper } from './setup.ts';
 
-describe('a broker that has lost track of a log', () => {
+describe('a broker that has lost track of a log', { tags: 'slow' }, () => {
   describe.each(['checked', 'unchecked'] as const)('in a store whose rows are %s', (store) => {
     it.each(Object.keys(losses) as Loss[])('is not elected if the log has %s', (loss) =>
       expectNoElectionOfLostLog(loss, store),
@@ -34,15 +34,15 @@ describe('a broker that has lost track of a log', () => {
   it('leads a partition whose log it never got to create', expectNeverCreatedLogToLead);
 });
 
-describe('a broker whose row of an aborted transaction has a damaged key', () => {
+describe('a broker whose row of an aborted transaction has a damaged key', { tags: 'slow' }, () => {
   it('still hides the aborted records', expectAbortRebuilt);
 });
 
-describe('a broker whose machine was reverted with its memory', () => {
+describe('a broker whose machine was reverted with its memory', { tags: 'slow' }, () => {
   it('exits, and is suspect after its restart', expectRevertedMachineNoticed);
 });
 
-describe('a compacted log whose row is gone', () => {
+describe('a compacted log whose row is gone', { tags: 'slow' }, () => {
   it('keeps its records', async () => {
     const scene = await lostLogScene();
     const { time, client, cluster, run, first, second } = scene;
@@ -62,7 +62,7 @@ describe('a compacted log whose row is gone', () => {
   });
 });
 
-describe('a replica with committed records that its leader lacks', () => {
+describe('a replica with committed records that its leader lacks', { tags: 'slow' }, () => {
   it('is reported as halted, and then as quarantined once the guide is followed', async () => {
     const scene = await lostLogScene();
     const { time, client, cluster, run, send, stop, first, second } = scene;

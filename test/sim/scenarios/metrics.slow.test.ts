@@ -3,7 +3,7 @@ import { invariant } from '../../../proto/model/invariant.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { connectClient, createCluster, createScraper, startCluster } from './setup.ts';
 
-describe('node metrics', () => {
+describe('node metrics', { tags: 'slow' }, () => {
   it('a dedicated controller reports offline partitions when all brokers are down', async () => {
     const { world, cluster } = createCluster(['controller', 'broker']);
     const [controller, broker] = cluster.nodes as [SimNode, SimNode];
@@ -211,7 +211,7 @@ describe('node metrics', () => {
   });
 });
 
-describe('partition gauges without current metadata', () => {
+describe('partition gauges without current metadata', { tags: 'slow' }, () => {
   const gauges = ['led', 'hosted', 'offline', 'under_replicated', 'under_min_isr'];
 
   it.each([

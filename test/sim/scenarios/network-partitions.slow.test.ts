@@ -8,7 +8,9 @@ import { SimNode } from '../cluster/sim-node.ts';
 import { World } from '../world.ts';
 import { startCluster } from './setup.ts';
 
-describe('a broker that can connect to its peers but cannot accept their connections', () => {
+describe('a broker that can connect to its peers but cannot accept their connections', {
+  tags: 'slow',
+}, () => {
   const brokers = [2, 3, 4];
 
   /** Starts a controller and three brokers with one partition. Node settings stay mutable. */
@@ -113,7 +115,7 @@ describe('a broker that can connect to its peers but cannot accept their connect
   });
 });
 
-describe('a leader cut off from its followers only', () => {
+describe('a leader cut off from its followers only', { tags: 'slow' }, () => {
   /** Writes one record to leader 2, then cuts it off from brokers 3 and 4 (rule B3.20). */
   async function cutOff(acks: Acks) {
     const { world, cluster, client } = await startCluster(
@@ -211,7 +213,7 @@ describe('a leader cut off from its followers only', () => {
   });
 });
 
-describe('an active controller that voters reach but brokers do not', () => {
+describe('an active controller that voters reach but brokers do not', { tags: 'slow' }, () => {
   /**
    * Writes a record to brokers 1 to 3, then cuts the given brokers off from the active controller
    * (rule B4.19).

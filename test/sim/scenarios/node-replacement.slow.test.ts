@@ -40,7 +40,7 @@ async function clusterWith(roles: ClusterSwarm['roles'], replicas: readonly numb
   };
 }
 
-describe('cluster replace', () => {
+describe('cluster replace', { tags: 'slow' }, () => {
   it.each([
     ['a broker and controller', [both, both, both], [1, 2, 3]],
     ['a controller', ['controller', both, both], [2, 3]],
@@ -132,7 +132,7 @@ describe('cluster replace', () => {
   });
 });
 
-describe('brokers that are rescheduled onto one machine', () => {
+describe('brokers that are rescheduled onto one machine', { tags: 'slow' }, () => {
   it('keep serving, and show in health until cluster spread separates their replicas', async () => {
     const { cluster, runCli, restart } = await clusterWith([both, 'broker', 'broker'], [2, 3]);
     for (const id of [2, 3]) await restart(id, 'kill', { machine: 'shared' });

@@ -5,7 +5,7 @@ import type { SimNode } from '../cluster/sim-node.ts';
 import { recoverQuorumFrom } from '../cluster/variants/lost-quorum.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('clients after quorum recovery loses a topic change', () => {
+describe('clients after quorum recovery loses a topic change', { tags: 'slow' }, () => {
   /**
    * Writes one record to node 4, then stops controller 1. `recover` restores the quorum from that
    * stale controller.
@@ -102,7 +102,7 @@ describe('clients after quorum recovery loses a topic change', () => {
   });
 });
 
-describe('recovery from a controller with a stale ISR', () => {
+describe('recovery from a controller with a stale ISR', { tags: 'slow' }, () => {
   const records = 5;
 
   /**
@@ -174,7 +174,7 @@ describe('recovery from a controller with a stale ISR', () => {
   });
 });
 
-describe('restoring a single-node cluster from a backup', () => {
+describe('restoring a single-node cluster from a backup', { tags: 'slow' }, () => {
   /**
    * The backup has two of the five records that the reader has seen. Four more follow the restore.
    */

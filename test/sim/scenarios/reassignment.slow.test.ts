@@ -3,7 +3,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { moveAwayAndBack, movedRecordCount } from './replicated-topic.ts';
 import { connectClient, createCluster, startCluster, writeSteadily } from './setup.ts';
 
-describe('a blocked reassignment', () => {
+describe('a blocked reassignment', { tags: 'slow' }, () => {
   const partition = { topic: 't', partition: 0 };
 
   /** Creates a partition on brokers 2 to 4, long before the first periodic leader balancing. */
@@ -45,7 +45,9 @@ describe('a blocked reassignment', () => {
   });
 });
 
-describe('a replica that cannot be removed until the target replicas are in sync', () => {
+describe('a replica that cannot be removed until the target replicas are in sync', {
+  tags: 'slow',
+}, () => {
   it.each([
     { acks: 'all', minimum: '2', target: [2, 3], down: [3] },
     { acks: 'all', minimum: '2', target: [2, 3, 5], down: [2, 3] },
@@ -81,7 +83,7 @@ describe('a replica that cannot be removed until the target replicas are in sync
   );
 });
 
-describe('a reassignment throttled below the write rate', () => {
+describe('a reassignment throttled below the write rate', { tags: 'slow' }, () => {
   it.each(['link', 'leader'])(
     'completes although it loses its %s every few seconds',
     async (lost) => {
@@ -115,7 +117,7 @@ describe('a reassignment throttled below the write rate', () => {
   );
 });
 
-describe('a reassignment throttled below the retention rate', () => {
+describe('a reassignment throttled below the retention rate', { tags: 'slow' }, () => {
   it('completes although the log start offset overtakes the new replica', async () => {
     const settings = { 'reassignment-bytes-per-second': '200000', 'retention-check-ms': '500' };
     const { world, cluster } = createCluster(['broker,controller', 'broker'], {
@@ -139,7 +141,9 @@ describe('a reassignment throttled below the retention rate', () => {
   });
 });
 
-describe('a broker that learns late that its replica was removed and added back', () => {
+describe('a broker that learns late that its replica was removed and added back', {
+  tags: 'slow',
+}, () => {
   it('does not join the ISR with the log it is about to delete', async () => {
     expect(await moveAwayAndBack()).toEqual({
       ends: [movedRecordCount, movedRecordCount],

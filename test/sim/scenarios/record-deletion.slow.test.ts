@@ -7,7 +7,7 @@ import { failWith, onOperation } from '../../support/runtime/disk-faults.ts';
 import type { SimNode } from '../cluster/sim-node.ts';
 import { startCluster } from './setup.ts';
 
-describe('a slow follower catching up during constant deletions', () => {
+describe('a slow follower catching up during constant deletions', { tags: 'slow' }, () => {
   async function rejoining(users: number, flushMs: number) {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker', 'broker'],
@@ -86,7 +86,7 @@ describe('a slow follower catching up during constant deletions', () => {
   });
 });
 
-describe('an expired segment that cannot be removed', () => {
+describe('an expired segment that cannot be removed', { tags: 'slow' }, () => {
   it.each([500, 200_000])(
     'is removed by a later retention run after a fault of %i ms',
     async (faultMs) => {
@@ -112,7 +112,7 @@ describe('an expired segment that cannot be removed', () => {
   );
 });
 
-describe('records deleted while a replica is out of the ISR', () => {
+describe('records deleted while a replica is out of the ISR', { tags: 'slow' }, () => {
   it('stay deleted after an election, even if that replica is preferred and has the same log end offset', async () => {
     const roles = ['controller', 'broker', 'broker', 'broker'] as const;
     const { world, cluster, client } = await startCluster(roles, 2_000);
@@ -133,7 +133,7 @@ describe('records deleted while a replica is out of the ISR', () => {
   });
 });
 
-describe('a deleteRecords request whose response is lost', () => {
+describe('a deleteRecords request whose response is lost', { tags: 'slow' }, () => {
   it('fails as maybe-written when the retry is rejected', async () => {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 30_000);

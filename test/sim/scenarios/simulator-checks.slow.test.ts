@@ -37,7 +37,7 @@ async function startWatchedCluster() {
   return { world, time: world.time, cluster, clients, state, controller, leader, follower };
 }
 
-describe("the simulator's liveness check", () => {
+describe("the simulator's liveness check", { tags: 'slow' }, () => {
   it('waits for a writer that has not connected yet', async () => {
     const { time, cluster, clients } = await startWatchedCluster();
     for (const { host } of cluster.brokers) cluster.rpc.hold(host, 'writer-1');
@@ -75,7 +75,7 @@ describe("the simulator's liveness check", () => {
   });
 });
 
-describe("the simulator's safety checks", () => {
+describe("the simulator's safety checks", { tags: 'slow' }, () => {
   it('allow no disk loss until a restarted broker has registered, since it may have lost its own', async () => {
     const { time, cluster, state, controller, follower } = await startWatchedCluster();
     await time.advance(1_000);

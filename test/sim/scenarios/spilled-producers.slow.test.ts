@@ -4,9 +4,14 @@ import {
   expectTruncatedBatchesForgotten,
 } from './spilled-producers.ts';
 
-describe.each(['grpc', 'kafka'] as const)('%s producers whose state is on disk', (protocol) => {
-  it('are deduplicated and fenced after a failover and a restart', () =>
-    expectSpilledProducersKnown(protocol));
+describe.each(['grpc', 'kafka'] as const)(
+  '%s producers whose state is on disk',
+  { tags: 'slow' },
+  (protocol) => {
+    it('are deduplicated and fenced after a failover and a restart', () =>
+      expectSpilledProducersKnown(protocol));
 
-  it('can write a batch again that was truncated', () => expectTruncatedBatchesForgotten(protocol));
-});
+    it('can write a batch again that was truncated', () =>
+      expectTruncatedBatchesForgotten(protocol));
+  },
+);

@@ -7,7 +7,7 @@ import { rejection } from '../../client/support/rejection.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('brokers that clients reach but the controller does not', () => {
+describe('brokers that clients reach but the controller does not', { tags: 'slow' }, () => {
   const keyed = { topic: 't', key: 'kk', value: 'a' };
 
   async function withTopic() {
@@ -95,7 +95,7 @@ describe('brokers that clients reach but the controller does not', () => {
   });
 });
 
-describe('a restarted broker that has no metadata yet', () => {
+describe('a restarted broker that has no metadata yet', { tags: 'slow' }, () => {
   it('rejects describeCluster instead of reporting a healthy, empty cluster', async () => {
     const { world, cluster, client } = await startCluster(['controller', 'broker'], 2_000);
     const run = <Value>(promise: Promise<Value>) => world.time.complete(promise, 60_000);
@@ -155,7 +155,7 @@ describe('a restarted broker that has no metadata yet', () => {
   });
 });
 
-describe('a node that restarts from an old metadata snapshot', () => {
+describe('a node that restarts from an old metadata snapshot', { tags: 'slow' }, () => {
   it('does not make a new client write with outdated topic metadata', async () => {
     const roles = ['broker,controller', 'controller', 'controller'] as const;
     const snapshots = { everyBytes: 1_500, trailingBytes: 500, chunkBytes: 4_096 };
@@ -186,7 +186,7 @@ describe('a node that restarts from an old metadata snapshot', () => {
   });
 });
 
-describe('connecting when only a broker is back after an outage', () => {
+describe('connecting when only a broker is back after an outage', { tags: 'slow' }, () => {
   it('fails with CONTROLLER_NOT_AVAILABLE instead of CONNECTION_LOST', async () => {
     const { world, cluster } = await startCluster(['controller', 'broker', 'broker'], 2_000);
     const connect = () => world.time.complete(connectClient(cluster), 30_000);

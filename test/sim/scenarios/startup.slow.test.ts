@@ -3,7 +3,7 @@ import { allOf, failWith, nth, onOperation, onPath } from '../../support/runtime
 import type { SimNode } from '../cluster/sim-node.ts';
 import { createCluster, startCluster } from './setup.ts';
 
-describe('readiness of a restarted broker', () => {
+describe('readiness of a restarted broker', { tags: 'slow' }, () => {
   const readinessOf = (node: SimNode) => node.running?.broker?.readiness();
 
   /** Creates a topic with leader 2 and kills follower 3. */
@@ -91,7 +91,7 @@ describe('readiness of a restarted broker', () => {
   });
 });
 
-describe('a restarted follower with a slow disk under constant writes', () => {
+describe('a restarted follower with a slow disk under constant writes', { tags: 'slow' }, () => {
   /** Drops follower 4 from the ISR and restarts it with the given flush latency. */
   async function rejoining(flushMs: number, writeEveryMs: number) {
     const { world, cluster, client } = await startCluster(
@@ -135,7 +135,7 @@ describe('a restarted follower with a slow disk under constant writes', () => {
   });
 });
 
-describe('a disk error during the first start', () => {
+describe('a disk error during the first start', { tags: 'slow' }, () => {
   it.each([
     // The first write to this file stores the storage ID.
     ['formation', 2],
@@ -165,7 +165,7 @@ describe('a disk error during the first start', () => {
   });
 });
 
-describe('an interrupted bootstrap', () => {
+describe('an interrupted bootstrap', { tags: 'slow' }, () => {
   it('completes after one node returns with an empty disk', async () => {
     const { world, cluster } = createCluster(['broker,controller', 'broker,controller']);
     const { time } = world;
@@ -191,7 +191,9 @@ describe('an interrupted bootstrap', () => {
   });
 });
 
-describe('nodes whose round trip nearly exceeds the link handshake timeout', () => {
+describe('nodes whose round trip nearly exceeds the link handshake timeout', {
+  tags: 'slow',
+}, () => {
   it.each([
     ['join a cluster', 'broker'],
     ['form a cluster', 'broker,controller'],

@@ -4,7 +4,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { offset } from '../../../proto/model/offset.ts';
 import { connectClient, createCluster, startCluster } from './setup.ts';
 
-describe('replicating a compacted log again after possible data loss', () => {
+describe('replicating a compacted log again after possible data loss', { tags: 'slow' }, () => {
   const records = 20;
 
   /** Starts two brokers that both hold all records. The first is the leader. */
@@ -89,7 +89,7 @@ describe('replicating a compacted log again after possible data loss', () => {
   });
 });
 
-describe('a broker that lost its page cache', () => {
+describe('a broker that lost its page cache', { tags: 'slow' }, () => {
   const records = 20;
 
   /** Starts two brokers that hold all records only in their page caches. */
@@ -166,7 +166,9 @@ describe('a broker that lost its page cache', () => {
   });
 });
 
-describe('a replica with possible data loss whose ISR entry and exit arrive in one metadata snapshot', () => {
+describe('a replica with possible data loss whose ISR entry and exit arrive in one metadata snapshot', {
+  tags: 'slow',
+}, () => {
   const causes = ['a power loss', 'damage'] as const;
 
   it.each(causes)('is elected from the ELR after %s', async (cause) => {
@@ -209,7 +211,9 @@ describe('a replica with possible data loss whose ISR entry and exit arrive in o
   });
 });
 
-describe('an ISR expansion committed together with the fencing of the leader', () => {
+describe('an ISR expansion committed together with the fencing of the leader', {
+  tags: 'slow',
+}, () => {
   it('elects the recovered replica, which learns only during the election that it is in sync', async () => {
     const { world, cluster, client } = await startCluster(
       ['controller', 'broker', 'broker'],

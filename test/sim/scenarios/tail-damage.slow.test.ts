@@ -29,7 +29,7 @@ async function damagedLeaderReturns(acks: Acks, damage: TailDamage, config = {})
   return scene;
 }
 
-describe('a leader whose log is damaged below the last checkpoint', () => {
+describe('a leader whose log is damaged below the last checkpoint', { tags: 'slow' }, () => {
   describe.each(['all', 'semi-sync'] as const)('at acks=%s', (acks) => {
     it.each(tailDamageKinds)('is repaired from an ELR member after a %s', (damage) =>
       expectRepairFromElr(acks, damage),
@@ -55,7 +55,7 @@ describe('a leader whose log is damaged below the last checkpoint', () => {
   });
 });
 
-describe('a replica that lost the end of its log in a crash', () => {
+describe('a replica that lost the end of its log in a crash', { tags: 'slow' }, () => {
   describe.each(['all', 'semi-sync'] as const)('at acks=%s', (acks) => {
     it.each(tailDamageKinds)('loses no acknowledged record after a %s', async (damage) => {
       const { time, cluster, follower, leaderId, send, readAll } = await damagedLeaderReturns(
@@ -101,7 +101,7 @@ describe('a replica that lost the end of its log in a crash', () => {
   });
 });
 
-describe('a linearizable read', () => {
+describe('a linearizable read', { tags: 'slow' }, () => {
   it('includes a semi-sync write that was still above the high watermark', async () => {
     expect(await readAfterSemiSyncWrite()).toEqual(['first', 'second']);
   });

@@ -65,7 +65,7 @@ async function startWithMember() {
   return { ...scenario, kafka, join, commit, committed };
 }
 
-describe('values at the limits of a stored format', () => {
+describe('values at the limits of a stored format', { tags: 'slow' }, () => {
   it('are refused in a commit unless both protocols can return them after a failover', async () => {
     const { commit, committed, leaderOf, time } = await startWithMember();
     const [committedOffset, committedLeaderEpoch] = [
@@ -125,7 +125,7 @@ describe('values at the limits of a stored format', () => {
   });
 });
 
-describe('a coordinator with an unreadable record', () => {
+describe('a coordinator with an unreadable record', { tags: 'slow' }, () => {
   it('shows in health, metrics and the console until an operator repairs it', async () => {
     const scenario = await startWithMember();
     const { cluster, world, run, leaderOf, commit, committed } = scenario;

@@ -76,7 +76,7 @@ async function start(
 
 const sixNodes = [combined, combined, combined, 'broker', 'broker', 'broker'] as const;
 
-describe('placement across sites', () => {
+describe('placement across sites', { tags: 'slow' }, () => {
   it('gives new and spread partitions a replica in each, and survives the loss of one', async () => {
     const { cluster, client, run, create, send, highwater } = await start(
       'regions',
@@ -128,7 +128,7 @@ describe('placement across sites', () => {
   });
 });
 
-describe('the cost of distance', () => {
+describe('the cost of distance', { tags: 'slow' }, () => {
   const rows = [...guide.matchAll(/^\| `([\w-]+)`[^|]* \| (\d) \|((?: \d+ \|){4})$/gm)];
 
   it('is listed for five layouts', () => expect(rows).toHaveLength(5));
@@ -198,7 +198,7 @@ describe('the cost of distance', () => {
   });
 });
 
-describe('a distant site', () => {
+describe('a distant site', { tags: 'slow' }, () => {
   it('keeps replicas but no leaders once it is drained, even after a restart', async () => {
     const { cluster, client, time, run, create, highwater } = await start('remote-replica');
     await create([3, 1, 2]);

@@ -1,4 +1,4 @@
-/** Entry point of `npm run test:release` and `npm run test:nightly`. */
+/** Entry point of `npm run suite -- release` and `npm run suite -- nightly`. */
 import { execFileSync, spawnSync } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import {
@@ -24,10 +24,10 @@ const namesOf = (suites: readonly Suite[]): string => suites.map(({ name }) => n
 const usage = `Runs suites on the current commit, one at a time, and prints a table. Run it as root on Debian, with
 CI's languages and micromamba, so that it can install what it needs.
 
-  npm run test:release                 run whatever has not passed on this commit
-  npm run test:release -- soak sweep   only these suites, or the steps whose names start like this
-  npm run test:release -- --table      print the table, and run nothing
-  npm run test:nightly                 search new seeds for two hours, and run the endurance hour;
+  npm run suite -- release              run whatever has not passed on this commit
+  npm run suite -- release soak sweep   only these suites, or the steps whose names start like this
+  npm run suite -- release --table      print the table, and run nothing
+  npm run suite -- nightly              search new seeds for two hours, and run the endurance hour;
                                        takes the same arguments, and starts anew once all has passed
 
   --keep-earlier   do not repeat the steps that passed on an earlier commit

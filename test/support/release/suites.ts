@@ -1,4 +1,6 @@
 /** The suites of the release and nightly checks. An interrupted run repeats its current step. */
+
+import { folderSuites } from '../../suites.ts';
 import { previousCommit } from '../builds.ts';
 import { projectFiles } from '../repository.ts';
 
@@ -18,8 +20,8 @@ export interface Suite {
 const apt = (packages: string): string =>
   `dpkg -s ${packages} >/dev/null 2>&1 || (apt-get update -q && apt-get install -q -y --no-install-recommends ${packages})`;
 const conda = (name: string): string =>
-  `test -d "$TEST_TOOLS/${name}/bin" || npm run -s tools -- ${name}`;
-const previousVersion = `(cd "$TEST_TOOLS/previous-version" && test -d dist && git rev-parse HEAD | grep ^${previousCommit}) || npm run -s tools -- previous-version`;
+  `test -d "$TEST_TOOLS/${name}/bin" || npm run -s install-optional -- ${name}`;
+const previousVersion = `(cd "$TEST_TOOLS/previous-version" && test -d dist && git rev-parse HEAD | grep ^${previousCommit}) || npm run -s install-optional -- previous-version`;
 const grpcurl =
   'command -v grpcurl || GOBIN="$TEST_TOOLS/bin" go install github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4';
 const localBase = 'localhost/highwater-base';
@@ -29,18 +31,22 @@ const baseImage = `test -n "$BASE_IMAGE" || STORAGE_DRIVER=vfs buildah inspect $
 const inClone = (command: string): string =>
   `clone=$(mktemp -d) && echo "$clone" && git clone -q . "$clone" && (cd "$clone" && ${command}) && rm -rf "$clone"`;
 
-/** One step for each test file in a folder. */
-function testFiles(folder: string, prefix = ''): Step[] {
+/** One step for each test file of a suite that has a folder. */
+function testFiles(name: string, prefix = ''): Step[] {
+  const folder = `${folderSuites.get(name)?.folder}/`;
   return projectFiles()
-    .filter((path) => path.startsWith(`test/${folder}/`) && path.endsWith('.test.ts'))
+    .filter((path) => path.startsWith(folder) && path.endsWith('.test.ts'))
     .map((path) => ({
-      name: path.slice('test/'.length, -'.test.ts'.length),
-      command: `${prefix}npx vitest run --project ${folder} --reporter verbose ${path}`,
+      ...step(name, path, prefix),
+      name: `${name}/${path.slice(folder.length, -'.test.ts'.length)}`,
     }));
 }
 
-function script(name: string, args = '', prefix = ''): Step {
-  return { name: `${name} ${args}`.trim(), command: `${prefix}npm run -s ${name} -- ${args}` };
+function step(name: string, args = '', prefix = ''): Step {
+  return {
+    name: `${name} ${args}`.trim(),
+    command: `${prefix}npm run -s suite -- ${name} ${args}`,
+  };
 }
 
 /** The others, `simulator`, `mutants`, `kafka` and `chaos`, are samples of suites that a release runs in full. */
@@ -71,28 +77,28 @@ export function releaseSuites(): Suite[] {
     { name: 'kubernetes', steps: testFiles('kubernetes') },
     {
       name: 'simulator',
-      steps: [script('sim', '--seeds 1..100'), script('sim', '--of damage --seeds 1..100')],
+      steps: [step('sim', '--seeds 1..100'), step('sim', '--of damage --seeds 1..100')],
     },
-    { name: 'sweep', steps: [script('sweep')] },
+    { name: 'sweep', steps: [step('sweep')] },
     {
       name: 'mutants',
-      steps: [1, 2, 3].map((share) => script('mutants', `--share ${share}/3`)),
+      steps: [1, 2, 3].map((share) => step('mutants', `--share ${share}/3`)),
     },
     {
       name: 'chaos',
-      steps: ['local', 'regions'].map((network) => script('chaos', `--network ${network}`)),
+      steps: ['local', 'regions'].map((network) => step('chaos', `--network ${network}`)),
     },
     {
       name: 'soak',
       installs: [apt('chromium prometheus iproute2 curl vde-switch vde-wirefilter'), grpcurl],
       steps: testFiles('soak'),
     },
-    { name: 'scale', steps: scaleCases.map((name) => script('test:scale', name)) },
+    { name: 'scale', steps: scaleCases.map((name) => step('scale', name)) },
     {
       name: 'floors',
       installs: [previousVersion],
       steps: ['replicate', 'produce', 'consume', 'failover', 'partitions'].map((bench) =>
-        script('floors', bench, 'BENCH_BASELINE="$TEST_TOOLS/previous-version" '),
+        step('floors', bench, 'BENCH_BASELINE="$TEST_TOOLS/previous-version" '),
       ),
     },
   ];
@@ -101,8 +107,8 @@ export function releaseSuites(): Suite[] {
 /** Two hours of searches, from `seed` on, and the endurance hour. */
 export function nightlySuites(seed: number): Suite[] {
   const simulate = (of: string, minutes: number): Step =>
-    script('sim', `--of ${of} --minutes ${minutes} --seed ${seed}`);
-  const everyTarget = `targets=$(npm run -s fuzz -- --list) && for target in $targets; do npm run -s fuzz -- "$target" --seconds 20 --seed ${seed} || exit; done`;
+    step('sim', `--of ${of} --minutes ${minutes} --seed ${seed}`);
+  const everyTarget = `targets=$(npm run -s suite -- fuzz --list) && for target in $targets; do npm run -s suite -- fuzz "$target" --seconds 20 --seed ${seed} || exit; done`;
   return [
     {
       name: 'simulator',
@@ -116,11 +122,11 @@ export function nightlySuites(seed: number): Suite[] {
     {
       name: 'chaos',
       steps: ['local', 'regions'].map((network, index) =>
-        script('chaos', `--network ${network} --seed ${seed + index}`),
+        step('chaos', `--network ${network} --seed ${seed + index}`),
       ),
     },
-    { name: 'damage', steps: [script('damage', `--seeds ${seed}..${seed + 299}`)] },
+    { name: 'damage', steps: [step('damage', `--seeds ${seed}..${seed + 299}`)] },
     { name: 'fuzz', steps: [{ name: 'fuzz', command: everyTarget }] },
-    { name: 'endurance', steps: [script('endurance')] },
+    { name: 'endurance', steps: [step('endurance')] },
   ];
 }

@@ -43,7 +43,7 @@ async function originalAndCopy(sessionMs: number) {
   return { original, startCopy: async () => (await start('copy')).node };
 }
 
-describe('two processes with the same broker ID', () => {
+describe('two processes with the same broker ID', { tags: 'slow' }, () => {
   it('the second process is rejected while the first is alive', async () => {
     const { original, startCopy } = await originalAndCopy(60_000);
     const reason = `live broker at ${original.node.addresses.grpc}, and one of the two data directories is a copy`;
@@ -67,7 +67,7 @@ describe('two processes with the same broker ID', () => {
   });
 });
 
-describe('broker removal', () => {
+describe('broker removal', { tags: 'slow' }, () => {
   it('makes the removed broker report not ready over HTTP and gRPC', async () => {
     await using cluster = await startCluster({ nodes: 2 });
     await using hw = await connect({ brokers: [...cluster.brokers] });

@@ -12,7 +12,7 @@ function readBlocks(language: string): string {
     .join('');
 }
 
-describe('tutorial', () => {
+describe('tutorial', { tags: 'slow' }, () => {
   it('prints the documented output when its code blocks run in order', async () => {
     const { stdout } = await promisify(execFile)(
       process.execPath,

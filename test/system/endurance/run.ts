@@ -1,4 +1,4 @@
-/** Entry point of `npm run endurance`. */
+/** Entry point of `npm run suite -- endurance`. */
 import { copyFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -22,8 +22,8 @@ import { type Gauge, judgeTrend } from './trends.ts';
 const usage = `Runs mixed traffic over TLS on three nodes with default settings, while clients, groups, queues
 and topics come and go. Node 3 is stopped and killed twelve times each, and the others never. Needs Linux.
 
-  npm run endurance                   one hour
-  npm run endurance -- --minutes 10   a shorter run, in which not everything can level off
+  npm run suite -- endurance                one hour
+  npm run suite -- endurance --minutes 10   a shorter run, in which not everything can level off
 
 Exits with 1 if a node crashed, a client failed or stalled, a record was lost or duplicated, or a figure
 still grew in the last third of the run. The samples and the nodes' logs are saved in test-results.`;

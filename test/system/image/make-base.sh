@@ -33,4 +33,4 @@ buildah config --env PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
   --env "NODE_EXTRA_CA_CERTS=$certificates" "$container"
 buildah run --isolation chroot "$container" npm --version
 buildah commit --quiet "$container" "$image"
-echo "Made $image. Test with: BASE_IMAGE=$image npm run test:image"
+echo "Made $image. Test with: BASE_IMAGE=$image npm run suite -- image"

@@ -1,4 +1,4 @@
-/** A short run of `npm run fuzz -- calls`. */
+/** A short run of `npm run suite -- fuzz calls`. */
 import { expect, test } from 'vitest';
 import { fuzzApi } from '../../faults/fuzz/calls/api-fuzzer.ts';
 import { publicMethods } from '../../support/public-methods.ts';

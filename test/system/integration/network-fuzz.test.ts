@@ -1,4 +1,4 @@
-/** A short run of `npm run fuzz -- network`. */
+/** A short run of `npm run suite -- fuzz network`. */
 import { expect, test } from 'vitest';
 import { fuzzNetwork } from '../../faults/fuzz/network/network-fuzzer.ts';
 

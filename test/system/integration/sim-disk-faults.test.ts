@@ -4,7 +4,7 @@ import { startCluster } from '../../sim/scenarios/setup.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
 
-describe('a log that loses its tail while the node runs', () => {
+describe('a log that loses its tail while the node runs', { tags: 'slow' }, () => {
   /** Fills two segments and leaves space for one more record in a third. */
   const records = 8;
   const valueBytes = 1_200;
@@ -109,7 +109,7 @@ describe('a log that loses its tail while the node runs', () => {
   );
 });
 
-describe('a leader that gets EACCES on its log files', () => {
+describe('a leader that gets EACCES on its log files', { tags: 'slow' }, () => {
   it.each([
     ['the beginning', 'earliest'],
     ['a time', { timestamp: 0 }],

@@ -6,7 +6,7 @@ import { partitionNumber } from '../../../proto/model/ids.ts';
 import type { SimNode } from '../../sim/cluster/sim-node.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 
-describe('an isolated coordinator below min ISR', () => {
+describe('an isolated coordinator below min ISR', { tags: 'slow' }, () => {
   /** The group's partition of the groups topic, in this node's metadata. */
   function groupLogAt({ running }: SimNode) {
     const topic = running?.broker && topicNamed(running.broker.image, groupsTopic);

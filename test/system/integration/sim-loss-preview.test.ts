@@ -4,7 +4,7 @@ import { topicAlterCommand } from '../../../tools/cli/commands/topic.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 
-describe('data loss estimates of cluster elect', () => {
+describe('data loss estimates of cluster elect', { tags: 'slow' }, () => {
   const partition = { topic: 't', partition: 0 };
 
   /** Brokers 2, 3 and 4 with two records each; the first leads. */

@@ -5,7 +5,7 @@ import { nodeId } from '../../../proto/model/ids.ts';
 import { readGroups } from '../../../tools/console/server/group-pages.ts';
 import { connectClient, createCluster } from '../../sim/scenarios/setup.ts';
 
-describe('slow controllers flooded with admin requests', () => {
+describe('slow controllers flooded with admin requests', { tags: 'slow' }, () => {
   interface Flood {
     /** Number of brokers that forward the flood. One more broker stays idle. */
     readonly through: number;
@@ -70,7 +70,7 @@ describe('slow controllers flooded with admin requests', () => {
   });
 });
 
-describe('a controller link saturated by large admin requests', () => {
+describe('a controller link saturated by large admin requests', { tags: 'slow' }, () => {
   it('still delivers heartbeats and election reports in time', async () => {
     const defaults = { sessionMs: 2_000, heartbeatMs: 400, electionMs: 1_000 };
     const { world, cluster } = createCluster(['controller', 'broker', 'broker'], defaults);
@@ -105,7 +105,7 @@ describe('a controller link saturated by large admin requests', () => {
   });
 });
 
-describe('the web console with many partitions and high latency', () => {
+describe('the web console with many partitions and high latency', { tags: 'slow' }, () => {
   const browserWaitsMs = 10_000;
 
   it('returns the first groups before the browser times out', async () => {

@@ -5,7 +5,7 @@ import type { SimNode } from '../../sim/cluster/sim-node.ts';
 import { recoverQuorumFrom } from '../../sim/cluster/variants/lost-quorum.ts';
 import { startCluster } from '../../sim/scenarios/setup.ts';
 
-describe('quorum recovery that loses replica state changes', () => {
+describe('quorum recovery that loses replica state changes', { tags: 'slow' }, () => {
   /**
    * Writes one record to `replicas`, then stops controller 1. `recover` restores the quorum from
    * that stale controller.
@@ -143,7 +143,7 @@ describe('quorum recovery that loses replica state changes', () => {
   });
 });
 
-describe('a partition added again after quorum recovery lost it', () => {
+describe('a partition added again after quorum recovery lost it', { tags: 'slow' }, () => {
   /**
    * Adds partition 1 with two records while controller 1 is down. `addAgain` recovers from that
    * controller.

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { simulateCluster } from '../../sim/cluster/simulate.ts';
 
-describe('cluster simulation replay', () => {
+describe('cluster simulation replay', { tags: 'slow' }, () => {
   it('produces the same trace for the same seed', async () => {
     for (const seed of [20, 21]) {
       const first = await simulateCluster(seed);

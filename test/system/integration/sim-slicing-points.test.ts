@@ -10,7 +10,10 @@ const outsideSimulations = 'broker/tiering/object-store/digest.ts';
 const scriptedSeeds = 20;
 const maxRandomSeeds = 60;
 
-it('the simulator yields at every slicing point on some seed', { timeout: 900_000 }, async () => {
+it('the simulator yields at every slicing point on some seed', {
+  tags: 'slow',
+  timeout: 900_000,
+}, async () => {
   const points = slicingPoints().filter((point) => point !== outsideSimulations);
   expect(points).toEqual(expect.arrayContaining(['controller/raft/quorum.ts', 'metadata-update']));
   const recorder = new YieldRecorder();

@@ -7,7 +7,7 @@ import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
 import { connectClient, createCluster, startCluster } from '../../sim/scenarios/setup.ts';
 
-describe('a replica that rejoins after an unclean election', () => {
+describe('a replica that rejoins after an unclean election', { tags: 'slow' }, () => {
   /** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */
   async function aheadOfSurvivor(settings: Readonly<Record<string, string>> = {}) {
     const { world, cluster, client } = await startCluster(
@@ -186,7 +186,7 @@ describe('a replica that rejoins after an unclean election', () => {
   });
 });
 
-describe('an unclean election during a read with an end offset', () => {
+describe('an unclean election during a read with an end offset', { tags: 'slow' }, () => {
   /**
    * Both replicas have five records. Five more, of a later epoch, are lost once the read has
    * started. Returns the number of records read and the error code, if any.
@@ -245,7 +245,9 @@ describe('an unclean election during a read with an end offset', () => {
   });
 });
 
-describe('a consumer that read from a leader epoch unknown to the new leader', () => {
+describe('a consumer that read from a leader epoch unknown to the new leader', {
+  tags: 'slow',
+}, () => {
   it.each([
     ['that member', 'fewer', 1],
     ['that member', 'as many', 2],

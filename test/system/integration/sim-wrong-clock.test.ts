@@ -3,7 +3,7 @@ import type { Client } from '../../../client/index.ts';
 import type { SimNode } from '../../sim/cluster/sim-node.ts';
 import { connectClient, createCluster } from '../../sim/scenarios/setup.ts';
 
-describe('wall clocks set a month ahead', () => {
+describe('wall clocks set a month ahead', { tags: 'slow' }, () => {
   const monthMs = 30 * 86_400_000;
   const roles = ['broker,controller', 'broker,controller', 'broker,controller', 'broker'] as const;
 
@@ -59,7 +59,7 @@ describe('wall clocks set a month ahead', () => {
   });
 });
 
-describe('one wall clock that is wrong for a while', () => {
+describe('one wall clock that is wrong for a while', { tags: 'slow' }, () => {
   const monthMs = 30 * 86_400_000;
   type World = ReturnType<typeof createCluster>['world'];
 

@@ -21,7 +21,7 @@ export async function installKubernetes(context: TestContext): Promise<void> {
     process.platform !== 'linux' || !succeeds('micromamba --version'),
     'needs Linux and micromamba, which installs Kubernetes; see https://mamba.readthedocs.io',
   );
-  await runCommand('npm', ['run', '-s', 'tools', '--', 'kubernetes'], root);
+  await runCommand('npm', ['run', '-s', 'install-optional', '--', 'kubernetes'], root);
 }
 
 /**

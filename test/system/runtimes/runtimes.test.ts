@@ -51,7 +51,7 @@ describe.each([
 
   async function setUp({ skip }: TestContext): Promise<string> {
     const program = runtimeProgram(name);
-    const missing = `${name} is not installed; run "npm run tools -- ${name}"`;
+    const missing = `${name} is not installed; run "npm run install-optional -- ${name}"`;
     if (program === undefined && process.env['CI']) throw new Error(missing);
     if (program === undefined) return skip(missing);
     expect(guide).toMatch(row);

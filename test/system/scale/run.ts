@@ -1,4 +1,4 @@
-/** Entry point of `npm run test:scale`. */
+/** Entry point of `npm run suite -- scale`. */
 import { copyFileSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseToolOptions } from '../../../bench/harness/tool-options.ts';
@@ -24,8 +24,8 @@ const cases: Readonly<Record<string, ScaleCase>> = {
 const usage = `Holds one large load after another on three nodes with a 1 GiB heap and default settings, through
 a kill of the active controller and a restart of all nodes. Needs Linux, and "ulimit -Hn" of 20,000.
 
-  npm run test:scale                              every case at its full size
-  npm run test:scale -- partitions --scale 0.1    one case at a tenth of its size
+  npm run suite -- scale                           every case at its full size
+  npm run suite -- scale partitions --scale 0.1    one case at a tenth of its size
 
 Cases: ${Object.keys(cases).join(', ')}.
 

@@ -158,7 +158,7 @@ it('loads every coordinator with a 1 GiB heap when all pools are full', {
   await fill(shapes.settings, numbered('s'.repeat(200), 20_000));
   const stored = await charges();
   stored.delete('sessions');
-  // These are outside the heap. `npm run test:scale` holds a million of them.
+  // These are outside the heap. `npm run suite -- scale` holds a million of them.
   stored.delete('transactional-ids');
   expect(stored.size).toBe(5);
   for (const [kind, bytes] of stored)

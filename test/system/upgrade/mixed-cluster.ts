@@ -16,7 +16,7 @@ export const oldLevel = newLevel - 1;
 
 /** Skips the test if the previous version has not been built. */
 export function requirePreviousVersion({ skip }: TestContext): Build {
-  return previousVersion() ?? skip('run "npm run tools -- previous-version" first');
+  return previousVersion() ?? skip('run "npm run install-optional -- previous-version" first');
 }
 
 /** Writes a program that runs the executable that `useBuild` has chosen for the node. */

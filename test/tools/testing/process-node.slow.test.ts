@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { ProcessNode } from '../../../tools/testing/process-node.ts';
 
-describe('ProcessNode', () => {
+describe('ProcessNode', { tags: 'slow' }, () => {
   it('ready() rejects with the exit code and log of a node that cannot start', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'highwater-'));
     const settings = new Map([['session-ms', 'soon']]);

@@ -30,7 +30,7 @@ function served(group: GroupState, image: MetadataImage) {
   return serveGroups({ read, remoteHostOf: () => '' }, image);
 }
 
-describe('GroupApi with a very large group', () => {
+describe('GroupApi with a very large group', { tags: 'slow' }, () => {
   it('fetchOffsets omits offsets of deleted topics when the response would be too large', async () => {
     const group = groupWith({ a: 4, b: limits.maxReadPartitions });
     const { rpc, channel } = await served(group, imageWithTopics({ a: 4 }));

@@ -8,7 +8,7 @@ import { limits } from '../../../../proto/model/limits/limits.ts';
 import { acl } from '../../../support/acls.ts';
 import { type LoginNode, password, startLoginNode } from '../../security/login/login-node.ts';
 
-describe("a dead-letter route's owner", () => {
+describe("a dead-letter route's owner", { tags: 'slow' }, () => {
   let node: LoginNode;
   let tokens: string;
 

@@ -20,7 +20,9 @@ async function start(data: string) {
   };
 }
 
-it("health reports a corrupt file in a coordinator's only replica, and its advice works", async () => {
+it("health reports a corrupt file in a coordinator's only replica, and its advice works", {
+  tags: 'slow',
+}, async () => {
   const { root, dispose } = await scratch();
   onTestFinished(dispose);
   const partition = internalPartition('billing', groupsTopicPartitions);

@@ -31,7 +31,7 @@ const trio: Bounds = {
   maxStates: Number(process.env['STATES'] ?? '15000'),
 };
 
-describe('exhaustive search of the replication core', () => {
+describe('exhaustive search of the replication core', { tags: 'slow' }, () => {
   it.each([
     ['2 replicas from their creation, 1 record, 2 epochs', pair, 7_000],
     ['3 replicas, 2 records, 3 epochs, a crash, a fence', trio, trio.maxStates],

@@ -3,6 +3,7 @@ import { searchTailLoss } from './tail-loss.ts';
 
 describe.each(['all', 'semi-sync'] as const)(
   'elections after a lost log tail at acks=%s',
+  { tags: 'slow' },
   (acks) => {
     const options = { acks, replicas: 3, copies: 2, maxRecords: 2, maxEpoch: 3 };
 

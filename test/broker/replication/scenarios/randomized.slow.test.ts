@@ -24,7 +24,7 @@ const configurations: readonly (readonly [
   ['production controller, isolated leaders', { ...production, isolatesLeaders: true }, runs / 6],
 ];
 
-describe('randomized replication scenarios', () => {
+describe('randomized replication scenarios', { tags: 'slow' }, () => {
   it.each(configurations)('keep every invariant: %s', (name, options, count) => {
     let acks = 0;
     let elections = 0;

@@ -27,7 +27,7 @@ function reload(state: ProducerState): ProducerState {
   return new ProducerState(settings, decodeProducers(encodeProducers(state.snapshot(0))));
 }
 
-describe('ProducerState with many producers', () => {
+describe('ProducerState with many producers', { tags: 'slow' }, () => {
   it('uses under 80 heap bytes per producer, before and after a reload', () => {
     const before = liveHeapBytes();
     const state = fullState();

@@ -26,33 +26,37 @@ async function openFile() {
   return { file, path };
 }
 
-describe.skipIf(!isSupported)('reading from the page cache on the event loop', () => {
-  test('fills exactly the given view, from the given position', async () => {
-    const { file } = await openFile();
-    const memory = Buffer.alloc(300);
-    expect(file.tryReadInline?.(memory.subarray(100, 200), 5_000)).toBe(100);
-    expect(memory).toEqual(
-      Buffer.concat([Buffer.alloc(100), content.subarray(5_000, 5_100), Buffer.alloc(100)]),
-    );
-  });
+describe.skipIf(!isSupported)(
+  'reading from the page cache on the event loop',
+  { tags: 'slow' },
+  () => {
+    test('fills exactly the given view, from the given position', async () => {
+      const { file } = await openFile();
+      const memory = Buffer.alloc(300);
+      expect(file.tryReadInline?.(memory.subarray(100, 200), 5_000)).toBe(100);
+      expect(memory).toEqual(
+        Buffer.concat([Buffer.alloc(100), content.subarray(5_000, 5_100), Buffer.alloc(100)]),
+      );
+    });
 
-  test('stops at the end of the file, and reads nothing from a closed one', async () => {
-    const { file } = await openFile();
-    expect(file.tryReadInline?.(Buffer.alloc(100), content.length - 10)).toBe(10);
-    await file.close();
-    expect(file.tryReadInline?.(Buffer.alloc(100), 0)).toBe(0);
-  });
+    test('stops at the end of the file, and reads nothing from a closed one', async () => {
+      const { file } = await openFile();
+      expect(file.tryReadInline?.(Buffer.alloc(100), content.length - 10)).toBe(10);
+      await file.close();
+      expect(file.tryReadInline?.(Buffer.alloc(100), 0)).toBe(0);
+    });
 
-  // A miss starts the kernel's read-ahead, so a fast disk may deliver the first pages in time.
-  test('does not wait for a file that is only on the disk', { tags: 'slow' }, async () => {
-    const { file, path } = await openFile();
-    const large = Buffer.alloc(64 * 1024 * 1024, 1);
-    await writeAll(file, [large], 0);
-    await file.sync();
-    execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
-    expect(file.tryReadInline?.(large, 0)).toBeLessThan(large.length);
-  });
-});
+    // A miss starts the kernel's read-ahead, so a fast disk may deliver the first pages in time.
+    test('does not wait for a file that is only on the disk', { tags: 'slow' }, async () => {
+      const { file, path } = await openFile();
+      const large = Buffer.alloc(64 * 1024 * 1024, 1);
+      await writeAll(file, [large], 0);
+      await file.sync();
+      execFileSync('dd', [`if=${path}`, 'iflag=nocache', 'count=0', 'status=none']);
+      expect(file.tryReadInline?.(large, 0)).toBeLessThan(large.length);
+    });
+  },
+);
 
 describe.skipIf(process.platform !== 'linux')('checksums by aws-crt', () => {
   /** Runs a script in a new process, then has WebAssembly read outside its memory. */

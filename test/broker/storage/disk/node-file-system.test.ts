@@ -60,26 +60,30 @@ describe('directory lock', () => {
 
 const mountable = process.platform === 'linux' && process.getuid?.() === 0;
 
-describe.skipIf(!mountable)('nodeFileSystem on a full disk (needs root to mount a tmpfs)', () => {
-  test('write returns a short count and writeAll fails with ENOSPC', async (context) => {
-    const { root, dispose } = await scratch();
-    const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'tmpfs', root]);
-    if (mounted.status !== 0) context.skip('mounting a tmpfs is not allowed here');
-    try {
-      const fs = nodeFileSystem();
-      expect(await fs.freeBytes(root)).toBeLessThanOrEqual(64 * 1024);
-      const file = await fs.open(`${root}/a`, 'create');
-      const written = await file.write([Buffer.alloc(100 * 1024)], 0);
-      expect(written).toBeGreaterThan(0);
-      expect(written).toBeLessThan(100 * 1024);
-      expect(await errnoOf(writeAll(file, [Buffer.alloc(100 * 1024)], 0))).toBe('ENOSPC');
-      await file.close();
-    } finally {
-      spawnSync('umount', [root]);
-      await dispose();
-    }
-  });
-});
+describe.skipIf(!mountable)(
+  'nodeFileSystem on a full disk (needs root to mount a tmpfs)',
+  { tags: 'slow' },
+  () => {
+    test('write returns a short count and writeAll fails with ENOSPC', async (context) => {
+      const { root, dispose } = await scratch();
+      const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=64k', 'tmpfs', root]);
+      if (mounted.status !== 0) context.skip('mounting a tmpfs is not allowed here');
+      try {
+        const fs = nodeFileSystem();
+        expect(await fs.freeBytes(root)).toBeLessThanOrEqual(64 * 1024);
+        const file = await fs.open(`${root}/a`, 'create');
+        const written = await file.write([Buffer.alloc(100 * 1024)], 0);
+        expect(written).toBeGreaterThan(0);
+        expect(written).toBeLessThan(100 * 1024);
+        expect(await errnoOf(writeAll(file, [Buffer.alloc(100 * 1024)], 0))).toBe('ENOSPC');
+        await file.close();
+      } finally {
+        spawnSync('umount', [root]);
+        await dispose();
+      }
+    });
+  },
+);
 
 describe('coalesceForWritev', () => {
   test('merges only small adjacent buffers to stay within the writev limit of 1024', () => {

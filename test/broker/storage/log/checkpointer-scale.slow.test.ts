@@ -24,7 +24,7 @@ async function countLoadsOnAppend(world: LogWorld): Promise<number> {
   return world.disk.countOf('list') - before;
 }
 
-describe('Checkpointer with 1,000 low-traffic logs', () => {
+describe('Checkpointer with 1,000 low-traffic logs', { tags: 'slow' }, () => {
   it('writes journaled batches to their segments without an fsync when traffic pauses briefly', async () => {
     const world = await activeLogs();
     const unstored = () => keys.some(({ partition }) => world.log(partition).unstoredBytes > 0);

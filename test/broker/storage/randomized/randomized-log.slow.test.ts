@@ -10,6 +10,7 @@ import { expectReached, runLogSeeds } from './seeds.ts';
 const only = process.env['SEED'];
 
 test('partition logs match the reference model under random operations and faults', {
+  tags: 'slow',
   timeout: 120_000,
 }, async () => {
   if (only === undefined) expectReached(await runLogSeeds(1, 32));

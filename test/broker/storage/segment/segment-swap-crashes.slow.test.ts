@@ -55,7 +55,7 @@ async function expectIntact(world: LogWorld): Promise<void> {
   expect(leftovers).toEqual([]);
 }
 
-describe('replacing segments after compaction', () => {
+describe('replacing segments after compaction', { tags: 'slow' }, () => {
   it.each([
     ['kill', 0],
     ['drop', 0],

@@ -74,7 +74,7 @@ const input = fc.record({
   wait: fc.nat(1_500),
 });
 
-describe('Raft step', () => {
+describe('Raft step', { tags: 'slow' }, () => {
   it('never throws, lowers the term or commit index, or changes its vote on arbitrary messages', async () => {
     await fc.assert(
       fc.property(fc.array(input, { maxLength: 40 }), fc.constantFrom(1, 3), (inputs, size) => {

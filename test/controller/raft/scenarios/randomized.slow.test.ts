@@ -6,7 +6,7 @@ import { runRandomizedQuorum } from './randomized.ts';
 /** Set `WALKS=100000` for a longer search. */
 const runs = Number(process.env['WALKS'] ?? '80');
 
-describe('randomized Raft test', () => {
+describe('randomized Raft test', { tags: 'slow' }, () => {
   test.each([
     ['5 voters', { voters: 5, spares: 0, steps: 200 }],
     ['3 voters, 2 spares', { voters: 3, spares: 2, steps: 300 }],

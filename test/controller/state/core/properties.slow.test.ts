@@ -62,7 +62,7 @@ function plain(image: MetadataImage) {
   };
 }
 
-describe('controller decisions on random request histories', () => {
+describe('controller decisions on random request histories', { tags: 'slow' }, () => {
   it('preserve the replica set and epoch invariants', { timeout: 180_000 }, async () => {
     const reached = new Map<string, number>();
     await fc.assert(

@@ -50,7 +50,7 @@ function writeForever(stream: Writable, bytes: Buffer): void {
   write();
 }
 
-describe('a stock grpc-js client far from the server', () => {
+describe('a stock grpc-js client far from the server', { tags: 'slow' }, () => {
   it('streams several initial windows per round trip', async () => {
     const { link } = await distantServer();
     writeForever(stockClient(link.port).makeBidiStreamRequest(chat.path, same, same), message);
@@ -77,7 +77,7 @@ describe('a stock grpc-js client far from the server', () => {
   });
 });
 
-describe('a client without credentials', () => {
+describe('a client without credentials', { tags: 'slow' }, () => {
   it('gets no larger window, however much it sends with calls that are refused', async () => {
     const { link } = await distantServer({
       authenticate() {
@@ -99,7 +99,7 @@ describe('a client without credentials', () => {
   });
 });
 
-describe('a connector', () => {
+describe('a connector', { tags: 'slow' }, () => {
   it('measures the round trip to a server when it connects', async () => {
     const { fixture, link } = await distantServer();
     await fixture.channel(link.port).unary(echo, text('x'), { timeoutMs });
@@ -107,7 +107,7 @@ describe('a connector', () => {
   });
 });
 
-describe('a connection whose window has grown', () => {
+describe('a connection whose window has grown', { tags: 'slow' }, () => {
   async function grownConnection(maxReceiveBytes: number) {
     const server = await distantServer({ limits: { maxReceiveBytes } });
     const raw = new RawClient(server.link.port);

@@ -168,42 +168,46 @@ const createScript = `
     .catch(({ code, message }) => console.log(code, message));
 `;
 
-describe.skipIf(!mountable)('LMDB store on a full disk (needs root to mount a tmpfs)', () => {
-  test('rejects the commit and all later use, and still closes', async (context) => {
-    const root = await mountDisk('1m', context);
-    const opener = lmdbKeyValueOpener({ clock: nodeClock, flushTimeoutMs: 5000 });
-    const store = await opener.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
-    await store.commit([putOf('small', '1')]);
-    const large = 'x'.repeat(2 * 1024 * 1024);
-    expect(await codeOf(() => store.commit([putOf('large', large)]))).toBe('STORAGE_ERROR');
-    expect(await codeOf(() => store.commit([putOf('later', '1')]))).toBe('STORAGE_ERROR');
-    expect(await codeOf(() => store.get('state', Buffer.from('large')))).toBe('STORAGE_ERROR');
-    await store.close();
-  });
-
-  // Space runs out at the lock file, the first meta page, the second one, and the tables.
-  test.for([0, 1, 2, 3])(
-    'reports a full disk when created with %i free pages, and succeeds once space is freed',
-    async (pages, context) => {
-      const cwd = await mountDisk('1m', context);
-      writeFileSync(`${cwd}/other`, Buffer.alloc(1024 * 1024 - pages * 4096));
-      const args = ['--input-type=module', '--eval', createScript];
-      const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
-      rmSync(`${cwd}/other`);
-      const opener = lmdbKeyValueOpener({ clock: nodeClock });
-      const store = await opener.open(`${cwd}/meta`, { durability: 'synced', tables: ['state'] });
+describe.skipIf(!mountable)(
+  'LMDB store on a full disk (needs root to mount a tmpfs)',
+  { tags: 'slow' },
+  () => {
+    test('rejects the commit and all later use, and still closes', async (context) => {
+      const root = await mountDisk('1m', context);
+      const opener = lmdbKeyValueOpener({ clock: nodeClock, flushTimeoutMs: 5000 });
+      const store = await opener.open(`${root}/meta`, { durability: 'synced', tables: ['state'] });
+      await store.commit([putOf('small', '1')]);
+      const large = 'x'.repeat(2 * 1024 * 1024);
+      expect(await codeOf(() => store.commit([putOf('large', large)]))).toBe('STORAGE_ERROR');
+      expect(await codeOf(() => store.commit([putOf('later', '1')]))).toBe('STORAGE_ERROR');
+      expect(await codeOf(() => store.get('state', Buffer.from('large')))).toBe('STORAGE_ERROR');
       await store.close();
-      expect(stdout).toMatch(/^STORAGE_ERROR open meta: .*no space left/i);
-    },
-  );
+    });
 
-  // lmdb 3.5.6 overflowed a 100-byte buffer when formatting this error.
-  test('does not crash when a write fails at a large file offset', {
-    tags: 'slow',
-  }, async (context) => {
-    const cwd = await mountDisk('100m', context);
-    const args = ['--input-type=module', '--eval', lateFailureScript];
-    const ended = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
-    expect(ended).toMatchObject({ signal: null, stdout: 'STORAGE_ERROR\n' });
-  });
-});
+    // Space runs out at the lock file, the first meta page, the second one, and the tables.
+    test.for([0, 1, 2, 3])(
+      'reports a full disk when created with %i free pages, and succeeds once space is freed',
+      async (pages, context) => {
+        const cwd = await mountDisk('1m', context);
+        writeFileSync(`${cwd}/other`, Buffer.alloc(1024 * 1024 - pages * 4096));
+        const args = ['--input-type=module', '--eval', createScript];
+        const { stdout } = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
+        rmSync(`${cwd}/other`);
+        const opener = lmdbKeyValueOpener({ clock: nodeClock });
+        const store = await opener.open(`${cwd}/meta`, { durability: 'synced', tables: ['state'] });
+        await store.close();
+        expect(stdout).toMatch(/^STORAGE_ERROR open meta: .*no space left/i);
+      },
+    );
+
+    // lmdb 3.5.6 overflowed a 100-byte buffer when formatting this error.
+    test('does not crash when a write fails at a large file offset', {
+      tags: 'slow',
+    }, async (context) => {
+      const cwd = await mountDisk('100m', context);
+      const args = ['--input-type=module', '--eval', lateFailureScript];
+      const ended = spawnSync(process.execPath, args, { cwd, encoding: 'utf8' });
+      expect(ended).toMatchObject({ signal: null, stdout: 'STORAGE_ERROR\n' });
+    });
+  },
+);

@@ -122,7 +122,7 @@ export type Variant = keyof typeof variants;
 /** Combined variants are applied in this order. */
 export const variantNames = Object.keys(variants) as readonly Variant[];
 
-/** The variants that add a feature and not a fault model. By default, `npm run sim` combines them. */
+/** The variants that add a feature and not a fault model. By default, `npm run suite -- sim` combines them. */
 export const everyFeature: readonly Variant[] = [
   'kafka',
   'transactions',

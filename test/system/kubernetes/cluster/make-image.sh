@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Writes an archive with two images: Highwater, and the one that holds a pod's namespaces open.
 # The first has the layout of deploy/Dockerfile, but this machine's Node and shell instead of a base
-# image, so that no registry is needed. `npm run test:image` tests the Dockerfile itself.
+# image, so that no registry is needed. `npm run suite -- image` tests the Dockerfile itself.
 #
 # Usage, in a compiled checkout: make-image.sh ARCHIVE
 set -euo pipefail

@@ -72,21 +72,25 @@ function fill(path: string): void {
 }
 
 describe('highwater server with a failing data disk', () => {
-  it.skipIf(!mountable)('shuts down cleanly on a completely full disk', async (context) => {
-    const root = await mkdtemp(join(tmpdir(), 'highwater-full-'));
-    const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', root]);
-    if (mounted.status !== 0) context.skip('mounting a tmpfs is not allowed here');
-    try {
-      const node = await startSingleNode(`${root}/data`);
-      await expect.poll(() => node.broker?.readiness()).toEqual([]);
-      fill(`${root}/other`);
-      await node.stop();
-      expect(existsSync(`${root}/data/clean-stop`)).toBe(true);
-    } finally {
-      spawnSync('umount', ['-l', root]);
-      await rm(root, { recursive: true });
-    }
-  });
+  it.skipIf(!mountable)(
+    'shuts down cleanly on a completely full disk',
+    { tags: 'slow' },
+    async (context) => {
+      const root = await mkdtemp(join(tmpdir(), 'highwater-full-'));
+      const mounted = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'tmpfs', root]);
+      if (mounted.status !== 0) context.skip('mounting a tmpfs is not allowed here');
+      try {
+        const node = await startSingleNode(`${root}/data`);
+        await expect.poll(() => node.broker?.readiness()).toEqual([]);
+        fill(`${root}/other`);
+        await node.stop();
+        expect(existsSync(`${root}/data/clean-stop`)).toBe(true);
+      } finally {
+        spawnSync('umount', ['-l', root]);
+        await rm(root, { recursive: true });
+      }
+    },
+  );
 
   it('kills itself if the disk hangs during shutdown', { tags: 'slow' }, async () => {
     const data = await mkdtemp(join(tmpdir(), 'highwater-failing-'));
