@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { clusterElectCommand } from '../../../tools/cli/commands/cluster-elect.ts';
 import { topicAlterCommand } from '../../../tools/cli/commands/topic.ts';
 import { runSimulated } from '../../client/support/run-command.ts';
-import { startCluster } from '../../sim/scenarios/setup.ts';
+import { startCluster } from './setup.ts';
 
 describe('data loss estimates of cluster elect', { tags: 'slow' }, () => {
   const partition = { topic: 't', partition: 0 };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { Client } from '../../../client/index.ts';
-import type { SimNode } from '../../sim/cluster/sim-node.ts';
-import { connectClient, createCluster } from '../../sim/scenarios/setup.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
+import { connectClient, createCluster } from './setup.ts';
 
 describe('wall clocks set a month ahead', { tags: 'slow' }, () => {
   const monthMs = 30 * 86_400_000;

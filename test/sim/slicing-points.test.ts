@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { simulateDisaster } from '../../sim/backup/simulate.ts';
-import { simulateCluster } from '../../sim/cluster/simulate.ts';
-import { everyFeature } from '../../sim/cluster/variants/variants.ts';
-import { usePreemptedNode } from '../../sim/scenarios/preempted-requests.ts';
-import { slicingPoints, YieldRecorder } from '../../sim/slicing-points.ts';
+import { simulateDisaster } from './backup/simulate.ts';
+import { simulateCluster } from './cluster/simulate.ts';
+import { everyFeature } from './cluster/variants/variants.ts';
+import { usePreemptedNode } from './scenarios/preempted-requests.ts';
+import { slicingPoints, YieldRecorder } from './slicing-points.ts';
 
 /** Only the real object stores use this, and a simulation replaces them. */
 const outsideSimulations = 'broker/tiering/object-store/digest.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { simulateCluster } from '../../sim/cluster/simulate.ts';
+import { simulateCluster } from './cluster/simulate.ts';
 
 describe('cluster simulation replay', { tags: 'slow' }, () => {
   it('produces the same trace for the same seed', async () => {

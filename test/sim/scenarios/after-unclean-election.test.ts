@@ -5,7 +5,7 @@ import { HighwaterError } from '../../../proto/model/errors.ts';
 import { decodeBatches } from '../../broker/storage/cleaner/keyed-batches.ts';
 import { nextRecord } from '../../client/support/records.ts';
 import { rejection } from '../../client/support/rejection.ts';
-import { connectClient, createCluster, startCluster } from '../../sim/scenarios/setup.ts';
+import { connectClient, createCluster, startCluster } from './setup.ts';
 
 describe('a replica that rejoins after an unclean election', { tags: 'slow' }, () => {
   /** Brokers 2 and 3 have five records, and 2, which leads, has ten more. */

@@ -3,8 +3,8 @@ import { coordinatorPartition } from '../../../broker/cluster/metadata-source.ts
 import { topicNamed } from '../../../proto/metadata/image.ts';
 import { groupsTopic } from '../../../proto/metadata/topic-name.ts';
 import { partitionNumber } from '../../../proto/model/ids.ts';
-import type { SimNode } from '../../sim/cluster/sim-node.ts';
-import { startCluster } from '../../sim/scenarios/setup.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
+import { startCluster } from './setup.ts';
 
 describe('an isolated coordinator below min ISR', { tags: 'slow' }, () => {
   /** The group's partition of the groups topic, in this node's metadata. */

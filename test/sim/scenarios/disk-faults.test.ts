@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { SimNode } from '../../sim/cluster/sim-node.ts';
-import { startCluster } from '../../sim/scenarios/setup.ts';
 import { truncateFile } from '../../support/runtime/disk-damage.ts';
 import { allOf, failWith, onOperation, onPath } from '../../support/runtime/disk-faults.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
+import { startCluster } from './setup.ts';
 
 describe('a log that loses its tail while the node runs', { tags: 'slow' }, () => {
   /** Fills two segments and leaves space for one more record in a third. */

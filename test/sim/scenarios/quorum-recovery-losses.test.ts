@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import type { Acks } from '../../../proto/model/acks.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
-import type { SimNode } from '../../sim/cluster/sim-node.ts';
-import { recoverQuorumFrom } from '../../sim/cluster/variants/lost-quorum.ts';
-import { startCluster } from '../../sim/scenarios/setup.ts';
+import type { SimNode } from '../cluster/sim-node.ts';
+import { recoverQuorumFrom } from '../cluster/variants/lost-quorum.ts';
+import { startCluster } from './setup.ts';
 
 describe('quorum recovery that loses replica state changes', { tags: 'slow' }, () => {
   /**

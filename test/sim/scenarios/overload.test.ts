@@ -3,7 +3,7 @@ import { adminService } from '../../../proto/generated/highwater/v1/admin.ts';
 import type { HighwaterError } from '../../../proto/model/errors.ts';
 import { nodeId } from '../../../proto/model/ids.ts';
 import { readGroups } from '../../../tools/console/server/group-pages.ts';
-import { connectClient, createCluster } from '../../sim/scenarios/setup.ts';
+import { connectClient, createCluster } from './setup.ts';
 
 describe('slow controllers flooded with admin requests', { tags: 'slow' }, () => {
   interface Flood {
